@@ -18,6 +18,7 @@ from pathlib import Path
 
 from . import security
 from .clients import EVENT_BYTES, KAFKA, ROOT, Figures, Programs, output
+from .volume.device import Volume
 
 sys.path.insert(0, str(ROOT / "tests"))
 from lib.hosts import Hosts  # type: ignore[import-not-found]  # noqa: E402
@@ -58,7 +59,7 @@ class Setup:
     """`settings`, `has_registry` and `has_metrics` apply to hanzo-stream only. The metrics are those of the first node.
 
     `has_tls` adds a listener, which requires SASL if there are `users`. `launcher` is a command that execs the broker's command.
-    `has_hosts` gives each node a network namespace, which needs root. `volume` holds the log directories, and nothing else.
+    `has_hosts` gives each node a network namespace, which needs root. `volumes` has one for each node, which holds only its log directory.
     """
 
     nodes: int = 1
@@ -71,7 +72,7 @@ class Setup:
     has_hosts: bool = False
     launcher: tuple[str, ...] = ()
     parent: Path = ROOT / "benches"
-    volume: Path | None = None
+    volumes: tuple[Volume, ...] = ()
 
 
 class Brokers:
@@ -162,7 +163,7 @@ class Brokers:
         yield topic
         self.admin("topics", "delete", topic, "--yes")
         deadline = time.monotonic() + 60
-        while any(self.directory.glob(f"data-*/{topic}-*")) and time.monotonic() < deadline:
+        while any(any(self._log_dir(node).glob(f"{topic}-*")) for node in self.processes) and time.monotonic() < deadline:
             time.sleep(0.05)
         os.sync()
 
@@ -220,6 +221,9 @@ class Brokers:
         fields = path.read_text().split()
         return int(fields[4]), int(fields[6]) * 512
 
+    def _log_dir(self, node: int) -> Path:
+        return (self.setup.volumes[node].path if self.setup.volumes else self.directory) / f"data-{node}"
+
     def _command(self, node: int) -> list[str]:
         setup, is_cluster = self.setup, self.setup.nodes > 1
         listeners = f"PLAINTEXT://{self.plaintext[node]},CONTROLLER://{self.controllers[node]}"
@@ -229,7 +233,7 @@ class Brokers:
             listeners += f",{protocol}://{self.tls[node]}"
             lines += [f"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,{protocol}:{protocol}"]
             lines += security.broker_settings(self.directory, setup.users)
-        lines += [f"listeners={listeners}", f"log.dirs={setup.volume or self.directory}/data-{node}"]
+        lines += [f"listeners={listeners}", f"log.dirs={self._log_dir(node)}"]
         if is_cluster or not self.binary:
             voters = ",".join(f"{index + 1}@{voter}" for index, voter in enumerate(self.controllers))
             lines += [f"node.id={node + 1}", f"controller.quorum.voters={voters}", "process.roles=broker,controller"]

@@ -24,10 +24,14 @@ class Contestants:
         self.binaries = {"hanzo": self.programs.hanzo, "never": self.programs.hanzo, "kafka": None}
         if options.baseline:
             self.binaries["baseline"] = options.baseline.resolve()
-        default = [name for name in self.binaries if name != "never" or options.coordinators]
-        self.names: list[str] = options.contestants.split(",") if options.contestants else default
-        if unknown := set(self.names) - set(self.binaries):
+        self.names = self._chosen_names()
+
+    def _chosen_names(self) -> list[str]:
+        default = [name for name in self.binaries if name != "never" or self.options.coordinators]
+        names: list[str] = self.options.contestants.split(",") if self.options.contestants else default
+        if unknown := set(names) - set(self.binaries):
             raise SystemExit(f"compare: no contestant {', '.join(unknown)}: choose from hanzo, never, kafka and, with --baseline, baseline")
+        return names
 
     @property
     def rivals(self) -> list[str]:

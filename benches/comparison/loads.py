@@ -96,6 +96,11 @@ def light(brokers: Brokers, command: str, topic: str, *arguments: object) -> Fig
     return dict(json.loads(brokers.light(command, "--topic", topic, "--record-bytes", EVENT_BYTES, *arguments)))
 
 
+def one_at_a_time(brokers: Brokers, topic: str, seconds: float) -> Figures:
+    """Sends a record with acks=all as soon as the previous one is acknowledged."""
+    return light(brokers, "produce", topic, "--batch-bytes", EVENT_BYTES, "--in-flight", 1, "--seconds", seconds)
+
+
 def large_batches(target: Target, is_read: bool = False) -> Run:
     """With benches/light: at these rates a real client would be the bottleneck."""
     brokers = target.brokers
@@ -144,7 +149,7 @@ def beside_idle(partitions: int, target: Target) -> Run:
     brokers = target.brokers
     for count in (partitions // (10 if target.is_quick else 1), 1):
         brokers.await_writable(brokers.topic(count), count)
-    write = partial(light, brokers, "produce", brokers.topic(1), "--batch-bytes", EVENT_BYTES, "--in-flight", 1, "--seconds")
+    write = partial(one_at_a_time, brokers, brokers.topic(1))
     return lambda seconds: {"": brokers.measure(partial(write, seconds))}
 
 

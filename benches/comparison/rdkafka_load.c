@@ -2,6 +2,7 @@
 //
 //   rdkafka_load EVENTS_FILE BOOTSTRAP ARGUMENT...
 //     produce,TOPIC,PARTITIONS,EVENTS_PER_SECOND    rate 0 is flat out; -1 sends an event when a group has consumed the last
+//     transact,TOPIC,PARTITIONS,0                   transactions in turn, with an event for each partition; latency is to the commit
 //     group,TOPIC,MEMBERS,FETCH_MIN_BYTES           a consumer group; latency is then end to end
 //     read,TOPIC,PARTITIONS,FROM_START              each run reads on from where the last one stopped
 //     connect,-,0,0                                 new clients in turn; latency is from connect() to a Metadata response
@@ -53,7 +54,7 @@ static const char *events, *bootstrap;
 static char **arguments;
 static int event_bytes;
 static sem_t consumed;
-static bool is_end_to_end, abandons;
+static bool is_end_to_end, is_transactional, abandons;
 static int64_t start_us, events_max;
 static _Atomic int64_t end_us, run_events, abandoned_events, sample_count;
 static int32_t samples_us[SAMPLES_MAX];
@@ -66,6 +67,10 @@ static void require(bool condition, const char *problem) {
 
 static void check(rd_kafka_resp_err_t error) {
     if (error) require(false, rd_kafka_err2str(error));
+}
+
+static void check_transaction(rd_kafka_error_t *error) {
+    if (error) require(false, rd_kafka_error_string(error));
 }
 
 static bool is(const Client *client, const char *kind) { return strcmp(client->kind, kind) == 0; }
@@ -109,7 +114,7 @@ static void on_delivery(rd_kafka_t *handle, const rd_kafka_message_t *message, v
     if (message->err && rd_kafka_fatal_error(handle, reason, sizeof reason)) require(false, reason);
     check(message->err);
     ((Client *)client)->completed++;
-    if (!is_end_to_end) sample(client, message);
+    if (!is_end_to_end && !is_transactional) sample(client, message);
 }
 
 static void on_rebalance(rd_kafka_t *handle, rd_kafka_resp_err_t event, rd_kafka_topic_partition_list_t *partitions, void *client) {
@@ -130,9 +135,11 @@ static rd_kafka_t *create(Client *client, const char **settings) {
             require(!rd_kafka_conf_set(conf, key, strchr(*text, '=') + 1, problem, sizeof problem), problem);
     rd_kafka_conf_set_opaque(conf, client);
     if (is(client, "connect")) rd_kafka_conf_set_connect_cb(conf, on_connect);
-    if (is(client, "produce")) rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
+    // A commit notices the last delivery through its report. Without reports, it would poll every 10 ms.
+    bool is_producer = is(client, "produce") || is(client, "transact");
+    if (is_producer) rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
     if (is(client, "group")) rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
-    rd_kafka_t *handle = rd_kafka_new(is(client, "produce") ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, problem, sizeof problem);
+    rd_kafka_t *handle = rd_kafka_new(is_producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, problem, sizeof problem);
     require(handle, problem);
     return handle;
 }
@@ -183,6 +190,19 @@ static void *produce_one_at_a_time(void *argument) {
         require(!sem_timedwait(&consumed, &(struct timespec){time(NULL) + TIMEOUT_MS / 1000, 0}), "an event was not consumed");
         while (client->completed < client->sent) rd_kafka_poll(client->handle, 1);
         run_events++;
+    } while (now_us() < end_us);
+    return NULL;
+}
+
+static void *transact(void *argument) {
+    Client *client = argument;
+    do {
+        int64_t began_us = now_us();
+        check_transaction(rd_kafka_begin_transaction(client->handle));
+        for (int partition = 0; partition < client->count; partition++) send_event(client, partition);
+        check_transaction(rd_kafka_commit_transaction(client->handle, -1));
+        sample_since(began_us);
+        run_events += client->count;
     } while (now_us() < end_us);
     return NULL;
 }
@@ -252,6 +272,16 @@ static void start(Client *client) {
         client->run = client->parameter < 0 ? produce_one_at_a_time : produce;
         client->topic_handle = rd_kafka_topic_new(client->handle, client->topic, NULL);
         for (int partition = 0; partition < client->count; partition++) send_event(client, partition);
+    } else if (is(client, "transact")) {
+        client->handle = create(client, (const char *[]){"transactional.id", client->topic, "linger.ms", "0", NULL});
+        client->run = transact;
+        is_transactional = true;
+        client->topic_handle = rd_kafka_topic_new(client->handle, client->topic, NULL);
+        // Otherwise the first transaction would wait up to a second for the topic's metadata.
+        const struct rd_kafka_metadata *metadata;
+        check(rd_kafka_metadata(client->handle, false, client->topic_handle, &metadata, TIMEOUT_MS));
+        rd_kafka_metadata_destroy(metadata);
+        check_transaction(rd_kafka_init_transactions(client->handle, TIMEOUT_MS));
     } else if (is(client, "group")) {
         is_end_to_end = !abandons;
         for (int member = 0; member < client->count; member++) pthread_create(&client->thread, NULL, consume_in_group, client);

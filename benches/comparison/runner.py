@@ -14,7 +14,7 @@ from .clients import Generator, rdkafka_versions
 from .contestants import Contestants, turns
 from .loads import LOADS, Load, produce
 from .results import Result, Runs, last_published
-from .target import Client, Rows, Target
+from .target import Client, Rows, Run, Target
 
 STOLEN_SHARE_MAX, ATTEMPTS = 0.05, 3
 # Kafka is warm once its JIT compiler takes less than this share of a core.
@@ -81,7 +81,8 @@ class Runner:
         with ExitStack() as cleanup:
             brokers = {name: self._running(name, load, cleanup) for name in names}
             had_java = self.java is not None
-            clients = {name: load.connect(Target(brokers[name], cleanup, self._java, load.client, self.options.quick)) for name in brokers}
+            targets = {name: Target(brokers[name], cleanup, self._java, load.client, self.options.quick) for name in names}
+            clients = {name: self._connect(name, load, target) for name, target in targets.items()}
             if self.java and not had_java:
                 clients[names[0]](self.options.warm_seconds / 5)
             if load.is_measured_once:
@@ -111,6 +112,10 @@ class Runner:
             self._warm_up(self.kafka, client, self.options.warm_seconds / (2 if self.warm_clients else 1))
             self.warm_clients.add(client)
         return self.kafka
+
+    def _connect(self, name: str, load: Load, target: Target) -> Run:
+        assert load.connect
+        return load.connect(target)
 
     def _start(self, brokers: Brokers, cpus: frozenset[int]) -> None:
         brokers.start(cpus)

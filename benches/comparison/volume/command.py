@@ -186,7 +186,7 @@ def prepare(options: argparse.Namespace, cleanup: ExitStack) -> dict[str, Contes
         started = time.monotonic()
         volume = Volume(size_mb, cleanup)
         settings = tuple(options.set) if name == "hanzo" else ()
-        setup = Setup(settings=settings, kafka_settings=("log.segment.delete.delay.ms=100",), volume=volume.path)
+        setup = Setup(settings=settings, kafka_settings=("log.segment.delete.delay.ms=100",), volumes=(volume,))
         contestant = Contestant(cleanup.enter_context(closing(Brokers(programs, binary, setup))), volume, options.backlog_mb)
         contestant.start()
         if options.backlog_mb:

@@ -41,7 +41,7 @@ LIFTED = Limits(latency_ms=MODEL.latency_ms, iops=1e9, mb_per_second=1e9)
 def isolate_mounts() -> None:
     """Otherwise a container that starts meanwhile would inherit a volume, and keep its cache warm and its memory allocated."""
     if ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
-        raise SystemExit("compare: --volume needs root, to mount file systems")
+        raise SystemExit("compare: the model volume needs root, to mount file systems")
     output("mount", "--make-rprivate", "/")
 
 
@@ -113,7 +113,8 @@ class Volume:
 
     def _counters(self) -> Figures:
         reads, _, read_sectors, _, writes, _, written_sectors, *_ = map(int, (self.sysfs / "stat").read_text().split())
-        return {"operations": reads + writes, "read_mb": read_sectors * 512 / 1e6, "written_mb": written_sectors * 512 / 1e6}
+        sizes = {"read_mb": read_sectors * 512 / 1e6, "written_mb": written_sectors * 512 / 1e6}
+        return {"operations": reads + writes, "writes": writes, **sizes}
 
     def _set(self, limits: Limits) -> None:
         assert self.store.stdout

@@ -98,7 +98,7 @@ class Host:
             yield Pod(contestant, self.cgroup, topics, has_backup, has_tiering=is_shipped)
 
     def _start(self, binary: Path | None, setup: Setup) -> Contestant:
-        setup = replace(setup, volume=self.volume.path, launcher=(*self.cgroup.launcher, *setup.launcher))
+        setup = replace(setup, volumes=(self.volume,), launcher=(*self.cgroup.launcher, *setup.launcher))
         self.cleanup.callback(shutil.rmtree, self.volume.path / "data-0", ignore_errors=True)
         brokers = Brokers(Programs(self.options.binary.resolve(), RELEASE / "light"), binary, setup)
         contestant = Contestant(self.cleanup.enter_context(closing(brokers)), self.volume, backlog_mb=0)

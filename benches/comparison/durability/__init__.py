@@ -1,0 +1,1 @@
+"""`benches/compare --durability`: what each flush policy costs three brokers."""
