@@ -29,7 +29,7 @@ def having(state: str, items: dict[str, dict]) -> set[str]:
 
 
 def test_an_open_cluster_gets_a_remedy_for_each_warning(own_cluster):
-    cluster = own_cluster()
+    cluster = own_cluster(settings={"default.replication.factor": "1", "min.insync.replicas": "1"})
     cluster.start()
     cluster.create_topic("billing", 1, replicas=1, config={"retention.bytes": str(1 << 60)})
 
@@ -57,6 +57,22 @@ def test_an_open_cluster_gets_a_remedy_for_each_warning(own_cluster):
     done = cluster.run("cluster", "check", skip)
     assert done.returncode == 1
     assert "unknown  certificates   broker 3: " in done.stdout
+
+
+def test_the_defaults_replicate_enough_and_two_replicas_must_not_both_be_needed(own_cluster):
+    cluster = own_cluster()
+    cluster.start()
+    cluster.command("topics", "create", "orders")
+    items = check(cluster)
+    assert (items["replicas"]["state"], items["min-isr"]["state"]) == ("ok", "ok")
+    assert json.loads(cluster.command("export", "--output", "json"))["topics"]["orders"] == {"partitions": 1, "replication": 3}
+
+    cluster.create_topic("pair", 1, replicas=2, config={"min.insync.replicas": "2"})
+    (finding,) = check(cluster)["min-isr"]["findings"]
+    assert "every replica must be in sync in topic pair" in finding["message"]
+
+    cluster.command(*finding["remedy"].replace("TOPIC", "pair").split()[1:])
+    assert check(cluster)["min-isr"]["state"] == "ok"
 
 
 def test_a_secured_cluster_passes_and_names_only_what_the_caller_may_describe(own_production, tmp_path):

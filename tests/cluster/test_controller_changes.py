@@ -13,7 +13,7 @@ from lib.wire import Connection
 from lib.workload import SETTINGS, Workload
 
 pytestmark = pytest.mark.timeout(400)
-FEATURES = {"hanzo.version": 6, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
+FEATURES = {"hanzo.version": 7, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
 
 
 def patient(cluster):
@@ -83,7 +83,7 @@ def test_transactions_are_enabled_by_a_command_once_every_node_is_known(own_clus
 
     assert "transaction.version can be raised from 0 to 2" in cluster.command("cluster", "upgrade", "--dry-run", broker=1)
     (note,) = [line for line in status().splitlines() if "hanzo-stream cluster upgrade" in line]
-    assert [name for name in FEATURES if name in note] == ["transaction.version"]
+    assert [name for name in FEATURES if name in note] == ["hanzo.version", "transaction.version"]
     cluster.command("cluster", "quorum", "--remove", "3", broker=1)
     wait_for(lambda: any(row["role"] == "observer" for row in describe(cluster, 1)["replicas"]), 60, "node 3 is an observer")
     cluster.kill(3)
@@ -97,7 +97,7 @@ def test_transactions_are_enabled_by_a_command_once_every_node_is_known(own_clus
     cluster.command("cluster", "brokers", "--forget", "3", broker=1)
     raised = json.loads(cluster.command("cluster", "upgrade", "--output", "json", broker=1))
     features = [{"feature": name, "from": released.MIGRATED.get(name, 0), "to": level} for name, level in FEATURES.items()]
-    assert raised == {"feature": "hanzo.version", "from": 6, "to": 6, "dry_run": False, "features": features}
+    assert raised == {"feature": "hanzo.version", "from": 6, "to": 7, "dry_run": False, "features": features, "stopped_partitions": []}
     assert "cluster upgrade" not in status()
 
 

@@ -162,18 +162,24 @@ def ground_without_power(ground, tmp_path):
 @needs_power
 @pytest.mark.timeout(300)
 def test_one_loses_its_power(ground_without_power, long_run):
-    """With the default settings, by which replicas do not wait for their disks."""
     here = ground_without_power(1)
     here.suffer([here.power_is_lost] * 3, rounds=10 if long_run else 1)
 
 
 @needs_power
-@pytest.mark.timeout(300)
-def test_all_lose_their_power(ground_without_power, long_run):
-    here = ground_without_power(1, 2, 3, **{"hanzo.flush.policy": "always"})
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("policy", ["auto", "always"])
+def test_all_lose_their_power(ground_without_power, long_run, policy):
+    """Any two brokers have every record between them, so the third returns only when they serve."""
+    here = ground_without_power(1, 2, 3, **{"hanzo.flush.policy": policy})
     for _ in range(10 if long_run else 1):
         here.cut_power(1, 2, 3)
-        here.give_power(1, 2, 3)
+        *early, late = here.chance.sample([1, 2, 3], 3)
+        here.give_power(*early)
+        here.workload.wait_for_progress()
+
+        here.give_power(late)
+        here.workload.wait_until_in_sync()
         here.workload.wait_for_progress()
     here.workload.stop_clients()
     here.workload.check()
@@ -182,15 +188,12 @@ def test_all_lose_their_power(ground_without_power, long_run):
 @needs_power
 @pytest.mark.timeout(300)
 def test_all_lose_their_power_before_they_have_synced(ground_without_power):
-    """By default nobody waits for the disks of three replicas. What is lost is the last moment of each partition, on all replicas alike."""
-    here = ground_without_power(1, 2, 3)
-    assert (settled := len(here.workload.events)) > 0
-    time.sleep(3)
+    """Under `never` nobody waits for the disks. What is lost is the end of each partition, on all replicas alike."""
+    here = ground_without_power(1, 2, 3, **{"hanzo.flush.policy": "never"})
     here.cut_power(1, 2, 3)
     here.workload.end_clients()
     here.give_power(1, 2, 3)
     final = here.workload.check(CONSISTENT)
-    assert not list(acknowledged_records_stay(here.workload.events[:settled], final)), "they were acknowledged three seconds before"
     lost = sum(1 for _ in acknowledged_records_stay(here.workload.events, final))
     acknowledged = sum(isinstance(event, Acknowledged) for event in here.workload.events)
     print(f"{lost} of {acknowledged} acknowledged records were lost")

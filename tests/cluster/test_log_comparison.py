@@ -93,7 +93,7 @@ def test_a_clean_shutdown_counts_only_with_the_current_broker_epoch(own_cluster)
     assert read(cluster) == list(range(100))
 
 
-@pytest.mark.parametrize(("policy", "reboot"), [("always", True), ("auto", False)])
+@pytest.mark.parametrize(("policy", "reboot"), [("always", True), ("auto", True), ("never", False)])
 def test_two_replicas_that_lost_nothing_do_not_wait_for_the_third(own_cluster, policy, reboot):
     cluster = start_cluster(own_cluster, settings={"hanzo.flush.policy": policy})
     create(cluster, [1, 2, 3])

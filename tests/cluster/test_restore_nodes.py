@@ -53,7 +53,8 @@ def test_restore_all_nodes(own_cluster, topic_name, seed, is_stopped):
 
 
 def test_go_on_without_an_awaited_replica(own_cluster, topic_name, seed):
-    cluster = start_cluster(own_cluster)
+    """Under `never`, two brokers do not show that they have every record."""
+    cluster = start_cluster(own_cluster, settings={"hanzo.flush.policy": "never"})
     with Workload(cluster, topic_name, seed) as workload:
         workload.start()
         crash(cluster, 1, 2, 3, reboot=True)

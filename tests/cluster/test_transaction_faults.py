@@ -118,7 +118,6 @@ def test_one_node(faults, long_run):
 
 @needs_power
 def test_one_of_three_nodes(faults, long_run):
-    """With the default flush policy, by which replicas do not wait for their disks."""
     here = faults(3)
     chosen = [here.kill, here.one_loses_power]
     # Each of these takes about ten seconds, until every producer commits again.
@@ -128,6 +127,5 @@ def test_one_of_three_nodes(faults, long_run):
 
 @needs_power
 def test_all_three_nodes_lose_power(faults, long_run):
-    """Only `always` covers this: under `auto` each log would lose a different tail."""
-    here = faults(3, **{"hanzo.flush.policy": "always"})
+    here = faults(3)
     here.suffer([here.all_lose_power], rounds=15 if long_run else 1)

@@ -160,10 +160,9 @@ class Faults(Ground):
         self.give_power(*self.cluster.brokers)
 
 
-@pytest.mark.parametrize("policy", ["auto", "always"])
-def test_no_record_is_lost_or_accepted_twice(own_production, tmp_path, seed, long_run, policy):
-    """Only `always` covers a power loss of all brokers. Leaders change only by faults: a running one may deliver until it learns."""
-    settings = {"hanzo.flush.policy": policy, "auto.leader.rebalance.enable": "false", "share.coordinator.state.topic.num.partitions": "1"}
+def test_no_record_is_lost_or_accepted_twice(own_production, tmp_path, seed, long_run):
+    """Leaders change only by faults: a running one may deliver until it learns."""
+    settings = {"auto.leader.rebalance.enable": "false", "share.coordinator.state.topic.num.partitions": "1"}
     cluster, disks = own_production(SETTINGS | settings | {"share.coordinator.write.timeout.ms": "5000"}), {}
     serve_http_queues(cluster)
     with ExitStack() as stack:
@@ -178,5 +177,5 @@ def test_no_record_is_lost_or_accepted_twice(own_production, tmp_path, seed, lon
         faults = Faults(cluster, Workload(cluster, queue, seed, stack), tmp_path, seed)
         faults.disks = disks
         faults.workload.wait_for_progress()
-        chosen = [faults.all_lose_power] if policy == "always" else [faults.leader_is_killed, faults.share_coordinator_loses_power]
+        chosen = [faults.all_lose_power, faults.leader_is_killed, faults.share_coordinator_loses_power]
         faults.suffer(chosen, rounds=8 if long_run else 1)

@@ -43,7 +43,7 @@ def test_the_first_new_node_has_it_migrated_and_all_can_roll_back(cluster, tmp_p
                 assert all(released.is_migrated(broker.bootstrap) for broker in cluster.brokers.values())
                 workload.wait_for_progress()
 
-        assert ("cluster upgrade" in cluster.command("cluster", "status")) == (level == 0)
+        assert ("transaction.version" in cluster.command("cluster", "status")) == (level == 0)
         cluster.command("cluster", "upgrade")
         workload.stop_clients()
         workload.check()

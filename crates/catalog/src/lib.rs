@@ -42,6 +42,7 @@ pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use queue::QueueDeclaration;
 pub use quota::QuotaDeclaration;
 pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaEvolution, SchemaSource};
+pub use stream_metadata::config_def::default_min_insync_replicas;
 pub use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY, retention_groups};
 pub use stream_metadata::deletion_protection;
 pub use stream_metadata::image::{ARCHIVE_GAP_KEY, ARCHIVE_GROUP_KEY, ARCHIVE_KEY};

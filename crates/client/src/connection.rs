@@ -278,8 +278,11 @@ impl Connection {
         self.queue(R::KEY, version, &encode).await.map(drop)
     }
 
-    /// Sends a request that is never answered: Produce with acks=0.
-    pub(crate) async fn send<R: Request>(&self, request: &R, version: i16) -> Result<(), ClientError> {
+    /// Sends a request that is never answered: Produce with acks=0, or a follower's report of its syncs.
+    ///
+    /// # Errors
+    /// When the connection has ended.
+    pub async fn send<R: Request>(&self, request: &R, version: i16) -> Result<(), ClientError> {
         let permit = self.frames.reserve().await.map_err(|_| self.disconnected())?;
         let header = self.header(R::KEY, version, -1);
         let frame = frame::encode_request(&header, request).map_err(|source| self.unencodable(R::KEY, source))?;

@@ -141,8 +141,6 @@ pub enum LogFormat {
 pub struct TopicSettings {
     /// `num.partitions`
     pub num_partitions: i32,
-    /// `default.replication.factor`
-    pub default_replication_factor: i16,
     /// `auto.create.topics.enable`
     pub auto_create: bool,
     /// `delete.topic.enable`

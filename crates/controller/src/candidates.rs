@@ -15,8 +15,8 @@ use crate::QuorumController;
 /// A report that is neither repeated nor withdrawn ends after this time.
 const REPORT_LIFETIME: Duration = Duration::from_secs(10);
 
-/// By broker, and by whether the report is about reads.
-pub(crate) type Reports = BTreeMap<(NodeId, bool), Report>;
+/// By broker, and by the kind of obstacle.
+pub(crate) type Reports = BTreeMap<(NodeId, Obstacle), Report>;
 
 #[derive(Debug)]
 pub(crate) struct Report {
@@ -33,7 +33,9 @@ impl<Token> QuorumController<Token> {
             && self.speculative.broker(*broker_id).is_some_and(|broker| broker.epoch == *broker_epoch)
         {
             let report = Report { received: now, obstacle: unserved.obstacle, partitions: partitions.clone() };
-            self.reports.insert((*broker_id, report.obstacle == Obstacle::FailingReads), report);
+            // These two describe the same partitions, so each replaces the other.
+            let kind = if report.obstacle == Obstacle::Unreachable { Obstacle::NoFetches } else { report.obstacle };
+            self.reports.insert((*broker_id, kind), report);
         }
     }
 
@@ -46,9 +48,9 @@ impl<Token> QuorumController<Token> {
         let brokers = self.speculative.unfenced_brokers().map(|broker| broker.id);
         candidates.responsive.extend(brokers.filter(|id| self.is_responsive(now, *id)));
         for ((broker, _), report) in &self.reports {
-            candidates
-                .obstructed
-                .extend(report.partitions.iter().map(|(topic_id, index)| (*broker, *topic_id, *index)));
+            let replicas =
+                if report.obstacle == Obstacle::SlowSyncs { &mut candidates.slow } else { &mut candidates.obstructed };
+            replicas.extend(report.partitions.iter().map(|(topic_id, index)| (*broker, *topic_id, *index)));
             if report.obstacle == Obstacle::Unreachable && !report.partitions.is_empty() {
                 candidates.responsive.remove(broker);
             }

@@ -51,7 +51,8 @@ impl InFlight {
         0
     }
 
-    fn run<T>(&self, operation: impl FnOnce() -> T) -> T {
+    /// Counts `operation` while it runs.
+    pub fn run<T>(&self, operation: impl FnOnce() -> T) -> T {
         let count = &self.counts[self.current.load(Ordering::Relaxed)];
         count.fetch_add(1, Ordering::Relaxed);
         let result = operation();

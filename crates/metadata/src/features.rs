@@ -35,7 +35,10 @@ pub const HANZO_VERSION: &str = "hanzo.version";
 pub const HANZO_VERSION_MIN: i16 = 6;
 
 /// The highest level of [`HANZO_VERSION`] that this release supports.
-pub const HANZO_VERSION_LATEST: i16 = 6;
+pub const HANZO_VERSION_LATEST: i16 = 7;
+
+/// From this level of [`HANZO_VERSION`], replicas sync before they acknowledge, and topics are replicated by default.
+pub const DURABLE_LEVEL: i16 = 7;
 
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
@@ -67,6 +70,11 @@ fn random_id(random: &mut dyn RandomSource) -> Uuid {
 /// False in a cluster that began before release 0.3.0, until `cluster upgrade` has run: the [migration](crate::migration) leaves it so.
 pub fn are_transactions_enabled(image: &MetadataImage) -> bool {
     image.feature_level(TRANSACTION_VERSION) >= 1
+}
+
+/// Whether the cluster has [`DURABLE_LEVEL`]. Below that, a node may run 0.9.0.
+pub fn is_durable_by_default(image: &MetadataImage) -> bool {
+    image.feature_level(HANZO_VERSION) >= DURABLE_LEVEL
 }
 
 /// The level of [`HANZO_VERSION`] that a node supports at least if it supports this level of a feature. Controller-only nodes report

@@ -21,7 +21,7 @@ pub struct ConfigCopy {
 
 /// This cluster's effective values for a topic without any of its own.
 pub fn defaults(image: &MetadataImage, config: &StaticConfig) -> BTreeMap<String, String> {
-    let entries = describe_topic_values(image, config, &BTreeMap::new());
+    let entries = describe_topic_values(image, config, &BTreeMap::new(), None);
     entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?))).collect()
 }
 

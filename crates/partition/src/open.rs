@@ -128,8 +128,9 @@ impl<Token> Replica<Token> {
         let Shared { node_id: node, flush_policy, .. } = *shared;
         let replica_config = ReplicaConfig { node, flush_policy, flush_messages: plan.flush_messages };
         let Some(work) = work else {
-            let log_end = log.reader().log_end();
-            self.activate(now.monotonic, log, replica_config, log_end);
+            // Under `never` the page cache may still hold records of the previous process.
+            let synced = if log.needs_sync() { log.reader().batches_synced_offset() } else { log.reader().log_end() };
+            self.activate(now.monotonic, log, replica_config, synced);
             return Ok(Opened { cut, rebuilt, unissued_epoch, unsynced: None });
         };
         *self.writer().log = Some(log);

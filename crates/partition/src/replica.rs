@@ -52,6 +52,10 @@ pub struct Effects<Token> {
     pub sync: Option<SyncWork>,
     /// Call [`Writer::sync_now`] within a fraction of a second.
     pub syncs_soon: bool,
+    /// Take the log's next sync now: a commit waits for records that were written without one.
+    pub syncs_at_once: bool,
+    /// Send the leader this follower's synced offset.
+    pub has_sync_report: bool,
     /// A sync up to this offset ended while the log was busy. The next [`Writer`] passes it to [`Writer::synced`].
     pub synced_meanwhile: Option<Offset>,
     /// Call [`Writer::load_ids`] as soon as other work has had its turn.
@@ -66,6 +70,8 @@ impl<Token> Default for Effects<Token> {
             has_appended: false,
             sync: None,
             syncs_soon: false,
+            syncs_at_once: false,
+            has_sync_report: false,
             synced_meanwhile: None,
             loads_ids: false,
         }
@@ -228,9 +234,9 @@ impl<Token> Replica<Token> {
         self.with_state(|state| state.set_flush_messages(flush_messages))
     }
 
-    /// Takes over `min.insync.replicas`.
-    pub fn set_min_insync_replicas(&self, min_insync_replicas: usize) {
-        self.state.lock().set_min_insync_replicas(min_insync_replicas);
+    /// Takes over `min.insync.replicas`. Without a configured value, the assignment's default applies.
+    pub fn set_min_insync_replicas(&self, configured: Option<usize>) {
+        self.state.lock().set_min_insync_replicas(configured);
     }
 
     /// Updates the replica's state, and completes the appends that this commits.

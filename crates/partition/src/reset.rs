@@ -97,8 +97,9 @@ mod tests {
         let mut batch = BatchBuilder::new();
         batch.push(0, None, Some(b"v"), &[]);
         log.append_replicated(Now::default(), &batch.build().expect("builds"), &[]).expect("appends");
+        // Nobody would run its syncs here, and a reset waits for those.
         let replica_config =
-            ReplicaConfig { node: NodeId(2), flush_policy: FlushPolicy::Auto, flush_messages: i64::MAX };
+            ReplicaConfig { node: NodeId(2), flush_policy: FlushPolicy::Never, flush_messages: i64::MAX };
         replica.activate(Now::default().monotonic, log, replica_config, Offset::ZERO);
         assert_eq!(fetch_offset(&replica), Some(Offset(1)));
         replica

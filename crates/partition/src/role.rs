@@ -32,6 +32,14 @@ pub struct Assignment {
     pub adding: Vec<NodeId>,
     /// How many of those do not count for `min.insync.replicas` yet.
     pub unproven: usize,
+    /// The members of the ISR that stay, if a reassignment waits only for their syncs.
+    pub remaining: Vec<NodeId>,
+    /// Whether that reassignment keeps a single replica, which has to verify its log too.
+    pub needs_verification: bool,
+    /// `min.insync.replicas`, unless that is configured.
+    pub default_min_insync_replicas: usize,
+    /// Whether followers report their syncs: the cluster has `hanzo.version` 7.
+    pub has_sync_reports: bool,
     /// The ELR and the last known ELR (KIP-966). Nothing more is committed while there are any.
     pub eligible: Vec<NodeId>,
     /// The last election by log comparison.
@@ -56,12 +64,30 @@ impl Assignment {
             isr: vec![node],
             adding: Vec::new(),
             unproven: 0,
+            remaining: Vec::new(),
+            needs_verification: false,
+            default_min_insync_replicas: 1,
+            has_sync_reports: true,
             eligible: Vec::new(),
             election: None,
             mirror: None,
             restore_point: None,
             truncation: TruncationCauses::default(),
         }
+    }
+
+    /// Returns the appends that this commits.
+    fn apply_to<Token>(&self, leader: &mut Leader<Token>, now: Monotonic, min_insync_replicas: usize) -> Vec<Token> {
+        // These come first, because each of them may hold back what the new ISR would commit.
+        if self.has_sync_reports {
+            leader.expect_sync_reports();
+        }
+        leader.set_min_insync_replicas(min_insync_replicas);
+        leader.set_eligible(!self.eligible.is_empty());
+        leader.set_unproven(self.unproven);
+        leader.set_remaining_replicas(&self.remaining, self.needs_verification);
+
+        leader.assigned(now, &self.replicas, &self.isr, self.partition_epoch)
     }
 }
 
@@ -87,8 +113,10 @@ pub(crate) struct ReplicaConfig {
 #[derive(Debug)]
 pub(crate) struct ReplicaState<Token> {
     pub(crate) assignment: Assignment,
-    /// `min.insync.replicas`.
-    min_insync_replicas: usize,
+    /// `min.insync.replicas`, if it is configured.
+    configured_min_insync_replicas: Option<usize>,
+    /// The count with which the next follower of this log begins: see [`stream_replication::SyncReport::truncations`].
+    truncations: u32,
     replica_config: Option<ReplicaConfig>,
     pub(crate) role: Role<Token>,
     /// The committed remote range, once it is known.
@@ -108,7 +136,8 @@ impl<Token> ReplicaState<Token> {
     pub(crate) fn new(assignment: Assignment) -> ReplicaState<Token> {
         ReplicaState {
             assignment,
-            min_insync_replicas: 1,
+            configured_min_insync_replicas: None,
+            truncations: 0,
             replica_config: None,
             role: Role::Idle,
             remote: None,
@@ -148,23 +177,25 @@ impl<Token> ReplicaState<Token> {
     pub(crate) fn sync_need(&self) -> SyncNeed {
         match (&self.role, self.replica_config.map(|replica_config| replica_config.flush_policy)) {
             (Role::Leading(leader), _) => leader.sync_need(),
-            (Role::Following(follower), _) if follower.syncs_before_fetch() => SyncNeed::Now,
-            (Role::Idle | Role::Following(_), Some(FlushPolicy::Always)) => SyncNeed::Now,
-            (Role::Idle | Role::Following(_), Some(FlushPolicy::Auto)) => SyncNeed::Soon,
-            (Role::Idle | Role::Following(_), Some(FlushPolicy::Never) | None) => SyncNeed::Never,
+            (Role::Following(follower), _) => follower.sync_need(),
+            (Role::Idle, Some(FlushPolicy::Always)) => SyncNeed::Now,
+            (Role::Idle, Some(FlushPolicy::Auto)) => SyncNeed::Soon,
+            (Role::Idle, Some(FlushPolicy::Never) | None) => SyncNeed::Never,
         }
     }
 
-    /// Everything below `offset` is durable here; those whose append is committed by that.
-    pub(crate) fn synced(&mut self, offset: Offset) -> Vec<PendingAppend<Token>> {
-        match &mut self.role {
-            Role::Leading(leader) => leader.synced(offset),
-            Role::Following(follower) => {
-                follower.synced(offset);
-                Vec::new()
-            }
-            Role::Idle => Vec::new(),
-        }
+    /// Whether a commit may wait for a sync of records that are written already.
+    pub(crate) fn is_sync_due(&self) -> bool {
+        let has_unsynced = match &self.role {
+            Role::Leading(leader) => leader.has_unsynced(),
+            Role::Following(follower) => follower.has_unsynced(),
+            Role::Idle => false,
+        };
+        has_unsynced && self.sync_need() == SyncNeed::Now
+    }
+
+    fn min_insync_replicas(&self) -> usize {
+        self.configured_min_insync_replicas.unwrap_or(self.assignment.default_min_insync_replicas)
     }
 
     pub(crate) fn set_flush_messages(&mut self, flush_messages: i64) -> Vec<PendingAppend<Token>> {
@@ -174,8 +205,9 @@ impl<Token> ReplicaState<Token> {
         self.leader().map(|leader| leader.set_flush_messages(flush_messages)).unwrap_or_default()
     }
 
-    pub(crate) fn set_min_insync_replicas(&mut self, min_insync_replicas: usize) {
-        self.min_insync_replicas = min_insync_replicas;
+    pub(crate) fn set_min_insync_replicas(&mut self, configured: Option<usize>) {
+        self.configured_min_insync_replicas = configured;
+        let min_insync_replicas = self.min_insync_replicas();
         if let Some(leader) = self.leader() {
             leader.set_min_insync_replicas(min_insync_replicas);
         }
@@ -191,77 +223,84 @@ impl<Token> ReplicaState<Token> {
 
     /// Applies the assigned role. `gaps` learns what may be truncated now.
     fn apply_role(&mut self, now: Monotonic, reader: &LogReader, synced: Offset, gaps: &mut Gaps) -> Effects<Token> {
-        let Some(ReplicaConfig { node, flush_policy, flush_messages }) = self.replica_config else {
-            return Effects::default();
-        };
+        let Some(config) = self.replica_config else { return Effects::default() };
         self.awaits_truncation |= self.due_truncation(reader).is_some();
-        let is_delayed = self.recovery.phase().delays_leadership();
-        let Assignment { leader, leader_epoch, partition_epoch, replicas, isr, eligible, .. } = &self.assignment;
-        let (epoch, partition_epoch) = (*leader_epoch, *partition_epoch);
-        if *leader != Some(node) {
+        if self.assignment.leader != Some(config.node) {
             reader.stop_leading();
         }
 
-        let mut committed = Vec::new();
-        let mut not_leader = Vec::new();
-        let mut under_min_isr = Vec::new();
-        match (&leader.filter(|leader| !(self.awaits_truncation || is_delayed && *leader == node)), &mut self.role) {
-            (Some(leader), Role::Leading(leading)) if *leader == node => {
-                if epoch > leading.epoch() {
-                    leading.begin_epoch(epoch);
-                }
-                leading.set_eligible(!eligible.is_empty());
-                leading.set_unproven(self.assignment.unproven);
-                committed = leading.assigned(now, replicas, isr, partition_epoch);
-                if !leading.has_enough_replicas() {
-                    // The ISR may stay too small for long. An idempotent producer retries, and then gets the offset of this append.
-                    under_min_isr = leading.drain_waiting();
-                }
-            }
-            (Some(leader), role) if *leader == node => {
-                let log_end = reader.log_end();
-                let synced = synced.min(log_end);
-                let leading = Leader::new(node, epoch, isr.clone(), log_end, synced, flush_policy);
-                let leading = leading.with_high_watermark(reader.high_watermark());
-                let mut leading = leading.with_flush_messages(flush_messages);
-                leading.set_min_insync_replicas(self.min_insync_replicas);
-                leading.set_eligible(!eligible.is_empty());
-                leading.set_unproven(self.assignment.unproven);
-                // No append is waiting yet.
-                leading.assigned(now, replicas, isr, partition_epoch);
-                *role = Role::Leading(leading);
-            }
-            (Some(leader), Role::Following(following)) => following.follow(*leader, epoch),
-            (leader, role) => {
-                let following = leader.map(|leader| {
-                    let (end, high_watermark) = (end_of(reader), reader.high_watermark());
-                    let synced = synced.min(end.end_offset);
-                    Follower::new(leader, epoch, end, synced, high_watermark, flush_policy)
-                });
-                let before = std::mem::replace(role, following.map_or(Role::Idle, Role::Following));
-                if let Role::Leading(leading) = before {
-                    not_leader = leading.into_waiting();
-                }
-            }
-        }
-        not_leader.iter().for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::NotLeader));
-        under_min_isr
-            .iter()
-            .for_each(|waiting| gaps.note(now, &waiting.header, &Refusal::NotEnoughReplicasAfterAppend));
-        let mut effects = refuse(not_leader, &Refusal::NotLeader);
-        effects.replies.extend(refuse(under_min_isr, &Refusal::NotEnoughReplicasAfterAppend).replies);
-        effects.replies.extend(acknowledgements(committed));
+        let is_delayed = self.recovery.phase().delays_leadership();
+        let may_act = |leader: &NodeId| !(self.awaits_truncation || is_delayed && *leader == config.node);
+        let leader = self.assignment.leader.filter(may_act);
+        let not_leader = self.change_role(leader, config, reader, synced);
+        let mut effects = reject(now, gaps, not_leader, &Refusal::NotLeader);
+
+        let min_insync_replicas = self.min_insync_replicas();
         match &mut self.role {
-            Role::Leading(leader) => _ = reader.set_high_watermark(leader.high_watermark()),
+            Role::Leading(leader) => {
+                let committed = self.assignment.apply_to(leader, now, min_insync_replicas);
+                if !leader.has_enough_replicas() {
+                    // The ISR may stay too small for long. An idempotent producer retries, and then gets the offset of this append.
+                    let refusal = Refusal::NotEnoughReplicasAfterAppend;
+                    effects.replies.extend(reject(now, gaps, leader.drain_waiting(), &refusal).replies);
+                }
+                effects.replies.extend(acknowledgements(committed));
+                reader.set_high_watermark(leader.high_watermark());
+            }
             Role::Following(follower) => {
-                let is_adding = self.assignment.adding.contains(&node);
-                follower.set_adding(is_adding);
-                // It may have written records before it knew.
-                effects.syncs_soon = is_adding && follower.next_fetch().is_none();
+                follower.set_adding(self.assignment.adding.contains(&config.node));
+                effects.has_sync_report = self.assignment.has_sync_reports && follower.report_syncs();
             }
             Role::Idle => {}
         }
+
+        // It may have written records before it knew that a commit waits for them.
+        effects.syncs_at_once = self.is_sync_due();
         effects
+    }
+
+    /// Leads, follows `leader`, or does nothing. Returns the appends that waited, if a leadership ends.
+    fn change_role(
+        &mut self,
+        leader: Option<NodeId>,
+        ReplicaConfig { node, flush_policy, flush_messages }: ReplicaConfig,
+        reader: &LogReader,
+        synced: Offset,
+    ) -> Vec<PendingAppend<Token>> {
+        let epoch = self.assignment.leader_epoch;
+        let synced = synced.min(reader.log_end());
+
+        let next = match (leader, &mut self.role) {
+            (Some(leader), Role::Leading(leading)) if leader == node => {
+                if epoch > leading.epoch() {
+                    leading.begin_epoch(epoch);
+                }
+                return Vec::new();
+            }
+            (Some(leader), _) if leader == node => {
+                let leading =
+                    Leader::new(node, epoch, self.assignment.isr.clone(), reader.log_end(), synced, flush_policy);
+                Role::Leading(leading.with_high_watermark(reader.high_watermark()).with_flush_messages(flush_messages))
+            }
+            (Some(leader), Role::Following(following)) => {
+                following.follow(leader, epoch);
+                return Vec::new();
+            }
+            (Some(leader), _) => {
+                let following =
+                    Follower::new(leader, epoch, end_of(reader), synced, reader.high_watermark(), flush_policy);
+                Role::Following(following.with_truncations(self.truncations))
+            }
+            (None, _) => Role::Idle,
+        };
+
+        match std::mem::replace(&mut self.role, next) {
+            Role::Leading(leading) => return leading.into_waiting(),
+            // A mirror truncates its log without a role, and may then follow in the same leader epoch.
+            Role::Following(following) => self.truncations = following.truncations() + 1,
+            Role::Idle => {}
+        }
+        Vec::new()
     }
 
     fn leading_epoch(&self) -> LeaderEpoch {
@@ -270,6 +309,19 @@ impl<Token> ReplicaState<Token> {
             Role::Idle | Role::Following(_) => LeaderEpoch::NONE,
         }
     }
+}
+
+/// Rejects appends that were waiting. `gaps` learns of them, because their producers will retry.
+fn reject<Token>(
+    now: Monotonic,
+    gaps: &mut Gaps,
+    waiting: Vec<PendingAppend<Token>>,
+    refusal: &Refusal,
+) -> Effects<Token> {
+    for append in &waiting {
+        gaps.note(now, &append.header, refusal);
+    }
+    refuse(waiting, refusal)
 }
 
 /// The responses to committed appends.
@@ -324,14 +376,14 @@ impl<Token> Replica<Token> {
 
         let state = self.state.lock();
         let is_in_sync = state.replica_config.is_some_and(|config| state.is_in_sync(config.node));
-        let must_rejoin = state.assignment.isr.len() < state.min_insync_replicas;
-        state.min_insync_replicas > 1 && (is_in_sync || must_rejoin)
+        let must_rejoin = state.assignment.isr.len() < state.min_insync_replicas();
+        state.min_insync_replicas() > 1 && (is_in_sync || must_rejoin)
     }
 
     /// Whether this broker leads, and the partition would be under min ISR without it.
     pub fn leads_at_min_isr(&self) -> bool {
         let mut state = self.state.lock();
-        state.leader().is_some() && state.assignment.isr.len() <= state.min_insync_replicas
+        state.leader().is_some() && state.assignment.isr.len() <= state.min_insync_replicas()
     }
 
     pub(crate) fn note_role(&self, state: &ReplicaState<Token>) {

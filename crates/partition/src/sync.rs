@@ -7,6 +7,7 @@ use stream_replication::SyncNeed;
 use stream_types::{Offset, planted};
 
 use crate::replica::{Effects, Replica, Writer};
+use crate::role::Role;
 
 impl<Token> Replica<Token> {
     /// `work` is about to start: it takes along what was appended while it waited, unless the log is busy.
@@ -21,6 +22,17 @@ impl<Token> Replica<Token> {
         self.state.lock().sync_need() == SyncNeed::Now
     }
 
+    /// Whether they do, and this replica is in the ISR.
+    pub fn delays_commits(&self) -> bool {
+        let state = self.state.lock();
+        state.sync_need() == SyncNeed::Now && state.is_electable()
+    }
+
+    /// Whether this replica applies the commit rule of `hanzo.version` 7, as a leader or by its reports.
+    pub fn has_sync_reports(&self) -> bool {
+        self.state.lock().assignment.has_sync_reports
+    }
+
     /// The sync of `work` has ended. What was written meanwhile is synced next, if a request waits for it.
     pub fn sync_ended(&self, work: &SyncWork, result: io::Result<()>) -> Effects<Token> {
         if let Err(error) = result
@@ -31,12 +43,25 @@ impl<Token> Replica<Token> {
 
         let written_meanwhile = self.reader().filter(|_| planted::is("written-during-a-sync"));
         let up_to = written_meanwhile.map_or(work.up_to, |reader| reader.log_end());
-        let mut effects = self.with_state(|state| state.synced(up_to));
         match self.try_writer() {
-            Some(mut writer) => (effects.sync, effects.syncs_soon) = writer.synced(up_to),
-            None => effects.synced_meanwhile = Some(up_to),
+            Some(mut writer) => writer.synced(up_to),
+            // Commits do not wait for the log's writer.
+            None => Effects { synced_meanwhile: Some(up_to), ..self.note_synced(up_to) },
         }
-        effects
+    }
+
+    /// Tells the role that everything below `offset` is durable.
+    pub(crate) fn note_synced(&self, offset: Offset) -> Effects<Token> {
+        let mut has_sync_report = false;
+        let effects = self.with_state(|state| match &mut state.role {
+            Role::Leading(leader) => leader.synced(offset),
+            Role::Following(follower) => {
+                has_sync_report = follower.synced(offset);
+                Vec::new()
+            }
+            Role::Idle => Vec::new(),
+        });
+        Effects { has_sync_report, ..effects }
     }
 
     /// The files of a closed segment could not be synced.
@@ -56,24 +81,35 @@ impl<Token> Replica<Token> {
 }
 
 impl<Token> Writer<'_, Token> {
-    /// Records that the log is synced up to here. Returns the next sync, and whether another is due soon.
-    pub fn synced(&mut self, up_to: Offset) -> (Option<SyncWork>, bool) {
-        let Some(log) = self.log.as_mut() else { return (None, false) };
-        log.synced(up_to);
-        let need = self.replica.state.lock().sync_need();
-        next_sync(log, need)
+    /// Records that the log is synced up to here.
+    pub fn synced(&mut self, up_to: Offset) -> Effects<Token> {
+        // Also if the end of the sync was noted before: a role that has begun since took the log's older offset.
+        let mut effects = self.replica.note_synced(up_to);
+
+        if let Some(log) = self.log.as_mut() {
+            log.synced(up_to);
+            let need = self.replica.state.lock().sync_need();
+            (effects.sync, effects.syncs_soon) = next_sync(log, need);
+        }
+        effects
     }
 
-    /// What was to be synced soon is to be synced now.
-    pub fn sync_now(&mut self) -> Option<SyncWork> {
-        self.log.as_mut()?.take_sync()
+    /// Takes the log's next sync, whatever its policy.
+    pub fn sync_now(&mut self) -> Effects<Token> {
+        let Some(log) = self.log.as_mut() else { return Effects::default() };
+        let (sync, syncs_soon) = next_sync(log, SyncNeed::Now);
+        Effects { sync, syncs_soon, ..Effects::default() }
     }
 }
 
 /// What is to be synced now, and whether there is something to be synced soon.
 pub(crate) fn next_sync(log: &mut Log, need: SyncNeed) -> (Option<SyncWork>, bool) {
     match need {
-        SyncNeed::Now => (log.take_sync(), false),
+        SyncNeed::Now => {
+            // Without file descriptors there is no sync. It is retried, because no later append may come.
+            let sync = log.take_sync();
+            (sync, log.needs_sync() && log.reader().offline().is_none())
+        }
         // What was closed since the last checkpoint stays open until it is synced.
         _ if log.holds_many_files() => (log.take_sync(), false),
         SyncNeed::Soon => (None, log.needs_sync()),

@@ -1,14 +1,16 @@
 //! A follower's state for one partition: its fetch offset, and what each response requires of its log.
 //!
 //! - `high_watermark ≤ log_end`.
-//! - The fetch offset is the log end, and acknowledges every record below it. Under `always`, and while a reassignment adds the
-//!   replica, the follower therefore syncs before it fetches.
+//! - The fetch offset is the log end. A [`SyncReport`] says how much of that is durable, so the follower fetches while it syncs.
+//! - Below `hanzo.version` 7 the leader takes the fetch offset as synced. Under `always`, and while a reassignment adds the
+//!   replica, the follower then syncs before it fetches.
 //! - A follower never truncates below its high watermark, unless the leader's log ends there.
 
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
 use crate::epoch::{EpochEnd, truncation_offset};
-use crate::leader::FlushPolicy;
+use crate::leader::{FlushPolicy, SyncNeed};
+use crate::sync_report::{SyncReport, SyncSpeed};
 
 /// One partition of a follower's Fetch request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,6 +25,8 @@ pub struct FetchPosition {
     pub last_fetched_epoch: LeaderEpoch,
     /// The log start that the follower has stored; [`Offset::NONE`] if it reports none.
     pub log_start: Offset,
+    /// `None` below `hanzo.version` 7.
+    pub sync: Option<SyncReport>,
 }
 
 /// The leader's response for one partition.
@@ -36,6 +40,8 @@ pub enum FetchResult {
         log_start: Offset,
         /// The offset after the last tombstone that the leader's compaction has removed.
         tombstone_horizon: Offset,
+        /// Whether the leader waits for this follower's syncs, although its policy is `never`.
+        requires_sync: bool,
     },
     /// The logs diverge.
     Diverging {
@@ -80,6 +86,11 @@ pub struct Follower {
     high_watermark: Offset,
     has_matched_leader: bool,
     is_adding: bool,
+    /// Whether the cluster has `hanzo.version` 7.
+    reports_syncs: bool,
+    /// From the leader's last response.
+    is_sync_required: bool,
+    truncations: u32,
 }
 
 impl Follower {
@@ -107,7 +118,26 @@ impl Follower {
             high_watermark,
             has_matched_leader: false,
             is_adding: false,
+            reports_syncs: false,
+            is_sync_required: false,
+            truncations: 0,
         }
+    }
+
+    /// Continues the count of an earlier follower of this log, whose reports may still be on their way.
+    #[must_use]
+    pub fn with_truncations(self, truncations: u32) -> Follower {
+        Follower { truncations, ..self }
+    }
+
+    /// See [`SyncReport::truncations`].
+    pub fn truncations(&self) -> u32 {
+        self.truncations
+    }
+
+    /// The cluster has `hanzo.version` 7. Returns whether that is news, so that a first report is due.
+    pub fn report_syncs(&mut self) -> bool {
+        !std::mem::replace(&mut self.reports_syncs, true)
     }
 
     /// Follows another leader, or the same in a newer epoch.
@@ -122,9 +152,20 @@ impl Follower {
         self.is_adding = is_adding;
     }
 
-    /// Whether it fetches only beyond what it has synced.
-    pub fn syncs_before_fetch(&self) -> bool {
-        self.flush_policy == FlushPolicy::Always || self.is_adding
+    /// How soon the log has to be synced.
+    pub fn sync_need(&self) -> SyncNeed {
+        if self.is_sync_awaited() || self.syncs_before_fetch() {
+            SyncNeed::Now
+        } else if self.flush_policy == FlushPolicy::Never {
+            SyncNeed::Never
+        } else {
+            SyncNeed::Soon
+        }
+    }
+
+    /// Whether the log has records that are not durable yet.
+    pub fn has_unsynced(&self) -> bool {
+        self.synced < self.log_end
     }
 
     /// The epoch that is followed.
@@ -142,25 +183,33 @@ impl Follower {
         self.has_matched_leader
     }
 
-    /// The next fetch, or none while what was written waits for its sync. The caller adds the log start.
+    /// The next fetch, or none while what was written waits for its sync. The caller adds the log start, and the disk's speed.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         // Fetching from an offset acknowledges every record below it.
-        if self.syncs_before_fetch() && self.synced < self.log_end {
+        if self.syncs_before_fetch() && self.has_unsynced() {
             return None;
         }
 
+        let report = SyncReport {
+            offset: self.synced,
+            truncations: self.truncations,
+            flush_policy: self.flush_policy,
+            speed: SyncSpeed::Fast,
+        };
         Some(FetchPosition {
             leader: self.leader,
             current_leader_epoch: self.epoch,
             fetch_offset: self.log_end,
             last_fetched_epoch: self.last_epoch,
             log_start: Offset::NONE,
+            sync: self.reports_syncs.then_some(report),
         })
     }
 
     /// Whether neither the leader nor the log has changed since the fetch at `position`.
     pub fn is_at(&self, position: FetchPosition) -> bool {
-        self.next_fetch() == Some(FetchPosition { log_start: Offset::NONE, ..position })
+        self.next_fetch()
+            .is_some_and(|next| next == FetchPosition { log_start: next.log_start, sync: next.sync, ..position })
     }
 
     /// Decides what to do with the response to the Fetch at `position`. If the leader reports a diverging epoch, `local` is this log's
@@ -179,7 +228,8 @@ impl Follower {
         match response {
             // The leader has deleted the records that would continue this log.
             FetchResult::Records { log_start, .. } if log_start > self.log_end => FollowerAction::RestartAt(log_start),
-            FetchResult::Records { high_watermark, .. } => {
+            FetchResult::Records { high_watermark, requires_sync, .. } => {
+                self.is_sync_required = requires_sync;
                 self.leader_committed(high_watermark);
                 FollowerAction::Append
             }
@@ -204,9 +254,11 @@ impl Follower {
         self.leader_committed(leader_high_watermark);
     }
 
-    /// Everything below `offset` is durable here.
-    pub fn synced(&mut self, offset: Offset) {
-        self.synced = self.synced.max(offset.min(self.log_end));
+    /// Everything below `offset` is durable here. Returns whether the leader waits to learn that.
+    pub fn synced(&mut self, offset: Offset) -> bool {
+        let before = self.synced;
+        self.synced = before.max(offset.min(self.log_end));
+        self.synced > before && self.is_sync_awaited()
     }
 
     /// Records that the log was truncated or reset, and now ends at `log_end`.
@@ -215,6 +267,17 @@ impl Follower {
         self.last_epoch = log_end.epoch;
         self.synced = self.synced.min(self.log_end);
         self.high_watermark = self.high_watermark.min(self.log_end);
+        self.truncations += 1;
+    }
+
+    /// Whether the leader waits for this follower's reports.
+    fn is_sync_awaited(&self) -> bool {
+        self.reports_syncs && (self.flush_policy != FlushPolicy::Never || self.is_sync_required)
+    }
+
+    /// Whether it fetches only beyond what it has synced.
+    fn syncs_before_fetch(&self) -> bool {
+        !self.reports_syncs && (self.flush_policy == FlushPolicy::Always || self.is_adding)
     }
 
     /// The leader's high watermark may be beyond this log's end, and a new leader's may be behind this follower's.
@@ -238,6 +301,7 @@ mod tests {
             high_watermark: Offset(high_watermark),
             log_start: Offset(0),
             tombstone_horizon: Offset(0),
+            requires_sync: false,
         }
     }
 
@@ -258,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn under_always_nothing_is_fetched_beyond_what_is_synced() {
+    fn below_level_7_nothing_is_fetched_beyond_what_is_synced_under_always() {
         let mut follower = follower(FlushPolicy::Always);
         follower.appended(end(3, 20), Offset(10));
         assert_eq!(follower.next_fetch(), None);
@@ -267,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_being_added_vouches_only_for_what_it_has_synced() {
+    fn below_level_7_a_replica_that_is_being_added_vouches_only_for_what_it_has_synced() {
         for flush_policy in [FlushPolicy::Auto, FlushPolicy::Never] {
             let mut follower = follower(flush_policy);
             follower.set_adding(true);
@@ -275,6 +339,48 @@ mod tests {
             assert_eq!(follower.next_fetch(), None);
             follower.set_adding(false);
             assert_eq!(follower.next_fetch().unwrap().fetch_offset, Offset(20));
+        }
+    }
+
+    /// The fetch offset, and the synced offset with its count of truncations.
+    fn offsets(follower: &Follower) -> (i64, i64, u32) {
+        let position = follower.next_fetch().unwrap();
+        let report = position.sync.unwrap();
+        (position.fetch_offset.get(), report.offset.get(), report.truncations)
+    }
+
+    #[test]
+    fn a_follower_fetches_while_it_syncs_and_a_truncation_lowers_its_report() {
+        for flush_policy in [FlushPolicy::Auto, FlushPolicy::Always] {
+            let mut follower = follower(flush_policy);
+            follower.report_syncs();
+            follower.set_adding(true);
+            follower.appended(end(3, 20), Offset(10));
+            assert_eq!((offsets(&follower), follower.sync_need()), ((20, 10, 0), SyncNeed::Now));
+
+            // The response to a Fetch from before the end of the sync still applies.
+            let position = follower.next_fetch().unwrap();
+            assert!(follower.synced(Offset(20)));
+            assert!(!follower.synced(Offset(20)));
+            assert!(follower.is_at(position));
+            assert_eq!(offsets(&follower), (20, 20, 0));
+
+            follower.truncated(end(2, 8));
+            follower.appended(end(3, 20), Offset(8));
+            assert_eq!(offsets(&follower), (20, 8, 1));
+        }
+    }
+
+    #[test]
+    fn under_never_a_follower_syncs_while_its_leader_requires_it() {
+        let mut follower = follower(FlushPolicy::Never);
+        follower.report_syncs();
+        for (requires_sync, need) in [(false, SyncNeed::Never), (true, SyncNeed::Now), (false, SyncNeed::Never)] {
+            let (high_watermark, log_start) = (Offset(6), Offset(0));
+            let response =
+                FetchResult::Records { high_watermark, log_start, tombstone_horizon: log_start, requires_sync };
+            follower.process_response(follower.next_fetch().unwrap(), response, None);
+            assert_eq!(follower.sync_need(), need);
         }
     }
 

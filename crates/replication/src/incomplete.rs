@@ -41,25 +41,13 @@ impl<Token> Leader<Token> {
         }
     }
 
-    /// Whether a Fetch may have given [`Leader::review_isr`] something to do.
-    pub fn needs_isr_review(&self) -> bool {
-        self.is_under_replicated() || self.incomplete.is_some()
-    }
-
     /// The report of an incomplete follower. It ends the leader epoch, so any other such follower fetches again, and is reported next.
     pub(crate) fn take_incomplete_report(&mut self) -> Option<IsrProposal> {
         let follower = self.incomplete.take()?;
         let isr: Vec<NodeId> = self.isr.iter().copied().filter(|node| *node != follower).collect();
         // An earlier proposal can still take effect, so its members go on counting for the high watermark.
         self.proposed.get_or_insert_with(|| isr.clone());
-        Some(IsrProposal {
-            isr,
-            joining: Vec::new(),
-            lagging: Vec::new(),
-            incomplete: Some(follower),
-            leader_epoch: self.epoch,
-            partition_epoch: self.partition_epoch,
-        })
+        Some(IsrProposal { incomplete: Some(follower), ..self.proposal(isr) })
     }
 }
 
@@ -93,6 +81,7 @@ mod tests {
             fetch_offset,
             last_fetched_epoch: EPOCH,
             log_start: Offset::ZERO,
+            sync: None,
         };
         leader.check_completeness(FetchOrigin { node: FOLLOWER, broker_epoch: 0, connection }, position);
         leader.fetched(Monotonic::default(), FOLLOWER, 0, fetch_offset).unwrap();

@@ -19,8 +19,12 @@ pub struct IsrProposal {
     pub joining: Vec<(NodeId, i64)>,
     /// Followers that leave because they have not caught up in time.
     pub lagging: Vec<NodeId>,
+    /// Followers that leave because their syncs stay behind.
+    pub slow: Vec<NodeId>,
     /// A follower that leaves because it lacks committed records.
     pub incomplete: Option<NodeId>,
+    /// The ISR stays as it is, and the replicas that a reassignment keeps have synced every committed record.
+    pub ends_reassignment: bool,
     /// The epoch of the leader that proposes.
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the proposal rests on.
@@ -32,7 +36,7 @@ pub struct IsrProposal {
 pub enum IsrDecision {
     /// No change is needed, or an earlier proposal is pending.
     Keep,
-    /// Sync the log up to here, then review again: the leader is about to be the only in-sync replica.
+    /// Sync the log up to here, then review again: the leader is about to be the only in-sync replica, or to end a reassignment.
     SyncFirst(Offset),
     /// Propose this to the controller.
     Propose(IsrProposal),
@@ -123,8 +127,35 @@ impl<Token> Leader<Token> {
             return IsrDecision::Keep;
         }
 
-        let (lagging, mut isr): (Vec<NodeId>, Vec<NodeId>) =
+        let proposal = self.changed_isr(now, replica_lag_max, registered);
+        if proposal.joining.is_empty() && proposal.isr.len() == self.isr.len() {
+            return self.review_reassignment();
+        }
+
+        // Records were acknowledged because followers had them. Sync them before this becomes the only replica that counts.
+        let alone = proposal.isr == [self.node] && self.strictest_policy() != FlushPolicy::Never;
+        if alone && self.synced < self.log_end {
+            self.syncs_first = true;
+            return IsrDecision::SyncFirst(self.log_end);
+        }
+
+        self.proposed = Some(proposal.isr.clone());
+        IsrDecision::Propose(proposal)
+    }
+
+    /// The ISR without the followers that have to leave, and with those that may join.
+    fn changed_isr(
+        &self,
+        now: Monotonic,
+        replica_lag_max: Duration,
+        registered: impl Fn(NodeId) -> Option<i64>,
+    ) -> IsrProposal {
+        let (lagging, caught_up): (Vec<NodeId>, Vec<NodeId>) =
             self.isr.iter().partition(|node| self.lags(**node, now, replica_lag_max));
+
+        // A lagging follower may be one of the fast members on which the removal of a slow one relies.
+        let is_slow = |node: &NodeId| lagging.is_empty() && *node != self.node && self.is_too_slow_to_stay(*node);
+        let (slow, mut isr): (Vec<NodeId>, Vec<NodeId>) = caught_up.into_iter().partition(is_slow);
 
         let mut joining = Vec::new();
         for (&node, progress) in &self.followers {
@@ -133,35 +164,49 @@ impl<Token> Leader<Token> {
                 continue;
             }
             // Under min ISR the high watermark stands still. A follower that is stuck there would join and leave at every review.
-            if self.may_join(node) && !self.lags(node, now, replica_lag_max) {
+            if self.may_join(node, &isr) && !self.lags(node, now, replica_lag_max) {
                 joining.push((node, progress.broker_epoch));
                 isr.push(node);
             }
         }
 
         isr.sort_unstable();
-        let mut current = self.isr.clone();
-        current.sort_unstable();
-        if isr == current {
+        IsrProposal { joining, lagging, slow, ..self.proposal(isr) }
+    }
+
+    fn review_reassignment(&mut self) -> IsrDecision {
+        // A follower's report leads to a review, and the end of this log's own sync does not.
+        if self.reassignment_awaits(self.node) {
+            return IsrDecision::SyncFirst(self.log_end);
+        }
+        if !self.may_end_reassignment() {
             return IsrDecision::Keep;
         }
 
-        // Records were acknowledged because followers had them. Sync them before this becomes the only replica that counts.
-        let alone = isr == [self.node] && self.flush_policy != FlushPolicy::Never;
-        if alone && self.synced < self.log_end {
-            self.syncs_first = true;
-            return IsrDecision::SyncFirst(self.log_end);
-        }
+        self.proposed = Some(self.isr.clone());
+        IsrDecision::Propose(IsrProposal { ends_reassignment: true, ..self.proposal(self.isr.clone()) })
+    }
 
-        self.proposed = Some(isr.clone());
-        IsrDecision::Propose(IsrProposal {
+    /// A proposal of this ISR, without a cause.
+    pub(crate) fn proposal(&self, isr: Vec<NodeId>) -> IsrProposal {
+        IsrProposal {
             isr,
-            joining,
-            lagging,
+            joining: Vec::new(),
+            lagging: Vec::new(),
+            slow: Vec::new(),
             incomplete: None,
+            ends_reassignment: false,
             leader_epoch: self.epoch,
             partition_epoch: self.partition_epoch,
-        })
+        }
+    }
+
+    /// Whether a Fetch may have given [`Leader::review_isr`] something to do.
+    pub fn needs_isr_review(&self) -> bool {
+        self.is_under_replicated()
+            || self.incomplete.is_some()
+            || self.may_end_reassignment()
+            || self.has_slow_follower_in_sync()
     }
 
     /// Whether the ISR has `min.insync.replicas` members, or all replicas if there are fewer. If not, a Produce with acks=all fails with
@@ -211,45 +256,20 @@ impl<Token> Leader<Token> {
 
         // A follower that has the whole log does not lag, however old its last Fetch is.
         self.followers.get(&node).is_none_or(|progress| {
-            progress.log_end != Some(self.log_end) && now.since(progress.last_caught_up) > replica_lag_max
+            let has_whole_log = progress.log_end == Some(self.log_end) && !progress.owes_report();
+            !has_whole_log && now.since(progress.last_caught_up) > replica_lag_max
         })
     }
 
     /// A follower needs every committed record to join. That includes all records of earlier epochs, because a former leader may have
     /// committed them beyond the high watermark that this one knows.
-    fn may_join(&self, node: NodeId) -> bool {
+    fn may_join(&self, node: NodeId, next_isr: &[NodeId]) -> bool {
         let Some(progress) = self.followers.get(&node) else { return false };
         !self.isr.contains(&node)
             && progress.starts_at_or_after(self.log_start)
             && progress.log_end.is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start)
-    }
-
-    /// The offset below which every member of the current and the proposed ISR has all records.
-    pub(crate) fn replicated(&self) -> Offset {
-        let proposed = self.proposed.as_deref().unwrap_or_default();
-        let mut committed = self.own_offset();
-        for node in self.isr.iter().chain(proposed).filter(|node| **node != self.node) {
-            let end = self.followers.get(node).and_then(|progress| progress.log_end);
-            // Before its first fetch in this epoch nothing is known beyond what was committed.
-            committed = committed.min(end.unwrap_or(self.high_watermark));
-        }
-        committed
-    }
-
-    /// Whether this replica is, or is about to be, the only one in sync.
-    pub(crate) fn is_alone(&self) -> bool {
-        self.isr.len() == 1 || self.proposed.as_ref().is_some_and(|isr| isr.len() == 1)
-    }
-
-    /// How far the leader's own log counts towards the high watermark. Without a second copy, only a sync makes a record durable.
-    fn own_offset(&self) -> Offset {
-        match self.flush_policy {
-            FlushPolicy::Never if self.owes_sync(self.log_end) => self.synced,
-            FlushPolicy::Never => self.log_end,
-            FlushPolicy::Always => self.synced,
-            FlushPolicy::Auto if self.is_alone() => self.synced,
-            FlushPolicy::Auto => self.log_end,
-        }
+            && self.has_synced_enough_to_join(node, next_isr)
+            && !self.is_too_slow_to_join(node)
     }
 }
 
@@ -311,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn with_several_in_sync_the_slowest_decides_and_no_sync_is_needed() {
+    fn below_level_7_the_slowest_member_decides_and_no_sync_is_needed() {
         check(
             FlushPolicy::Auto,
             "0 append 10     => hw=0

@@ -141,7 +141,9 @@ mod tests {
             isr: Vec::new(),
             joining: Vec::new(),
             lagging: Vec::new(),
+            slow: Vec::new(),
             incomplete: None,
+            ends_reassignment: false,
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
         };

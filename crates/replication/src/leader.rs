@@ -4,8 +4,8 @@
 //! high_watermark ≤ log_end        synced ≤ log_end        none of them decreases
 //! ```
 //!
-//! - With several in-sync replicas, the high watermark is the lowest of their log ends (see `isr`).
-//! - With one, it is the synced offset. Under `never` it is the log end, while fewer than `flush.messages` records are unsynced.
+//! - The high watermark is at most the lowest log end in the ISR. The flush policy says which syncs it waits for (see `commit`).
+//! - It waits for this log's sync while `flush.messages` records are unsynced.
 //! - Below `min.insync.replicas` it stands still. So a replica that leaves the ISR then has every committed record (KIP-966).
 
 use std::collections::BTreeMap;
@@ -14,16 +14,18 @@ use stream_types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 use crate::progress::Progress;
 use crate::purgatory::Purgatory;
+use crate::reassignment::Reassignment;
+use crate::sync_report::SyncSpeed;
 
-/// What an acknowledgement waits for (`hanzo.flush.policy`).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// What an acknowledgement waits for (`hanzo.flush.policy`), the strictest last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum FlushPolicy {
-    /// A sync while the in-sync set has one member; replicas when it has more.
+    /// No sync: Apache Kafka's default.
+    Never,
+    /// A sync on all in-sync replicas but one, and on all if they are fewer than three.
     Auto,
     /// A sync on every in-sync replica.
     Always,
-    /// No sync: Apache Kafka's default.
-    Never,
 }
 
 /// How soon a log has to be synced.
@@ -53,7 +55,13 @@ pub struct Leader<Token> {
     pub(crate) partition_epoch: PartitionEpoch,
     /// Every other assigned replica.
     pub(crate) followers: BTreeMap<NodeId, Progress>,
+    /// This broker's. A follower may have a stricter one.
     pub(crate) flush_policy: FlushPolicy,
+    /// Whether the cluster has `hanzo.version` 7.
+    pub(crate) expects_sync_reports: bool,
+    /// That of this replica's log directory.
+    pub(crate) speed: SyncSpeed,
+    pub(crate) reassignment: Option<Reassignment>,
     /// `flush.messages`: with this many unsynced records, an acknowledgement waits for a sync.
     pub(crate) flush_messages: i64,
     /// `min.insync.replicas`.
@@ -95,6 +103,9 @@ impl<Token> Leader<Token> {
             partition_epoch: PartitionEpoch(-1),
             followers: BTreeMap::new(),
             flush_policy,
+            expects_sync_reports: false,
+            speed: SyncSpeed::Fast,
+            reassignment: None,
             flush_messages: i64::MAX,
             min_insync_replicas: 1,
             unproven: 0,
@@ -148,18 +159,9 @@ impl<Token> Leader<Token> {
         offset.0 - self.synced.0 >= self.flush_messages
     }
 
-    /// How soon the log has to be synced.
-    pub fn sync_need(&self) -> SyncNeed {
-        if self.owes_sync(self.log_end) {
-            return SyncNeed::Now;
-        }
-
-        match self.flush_policy {
-            FlushPolicy::Always => SyncNeed::Now,
-            FlushPolicy::Auto if self.is_alone() || self.syncs_first => SyncNeed::Now,
-            FlushPolicy::Auto => SyncNeed::Soon,
-            FlushPolicy::Never => SyncNeed::Never,
-        }
+    /// Whether the log has records that are not durable yet.
+    pub fn has_unsynced(&self) -> bool {
+        self.synced < self.log_end
     }
 
     /// The epoch in which this node leads.
@@ -178,7 +180,7 @@ impl<Token> Leader<Token> {
 
         for progress in self.followers.values_mut() {
             // The follower may have truncated its log, so only a Fetch in this epoch counts.
-            progress.log_end = None;
+            progress.forget_offsets();
         }
     }
 
@@ -248,7 +250,7 @@ impl<Token> Leader<Token> {
         }
 
         // The result can be lower, as when the ISR shrinks to an unsynced leader. Consumers have read further, so never go back.
-        let committed = self.replicated();
+        let committed = self.committable();
         if committed <= self.high_watermark {
             return Vec::new();
         }

@@ -5,6 +5,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
 
+mod commit;
 mod epoch;
 mod fetch_watch;
 mod follower;
@@ -15,9 +16,12 @@ mod leader;
 mod log_start;
 mod progress;
 mod purgatory;
+mod reassignment;
 mod recovery;
 mod repair;
 mod search;
+mod slow_replicas;
+mod sync_report;
 mod voter_clocks;
 
 pub use epoch::{EpochEnd, EpochMismatch, check_epoch, diverging, truncation_offset};
@@ -30,4 +34,8 @@ pub use leader::{FlushPolicy, Leader, SyncNeed};
 pub use recovery::{Phase, RecoveryState};
 pub use repair::{Repair, RepairStep};
 pub use search::{Absent, Observation, Search, Source, Verdict};
+pub use sync_report::{SyncReport, SyncSpeed};
 pub use voter_clocks::{CLOCK_LEAD_MAX_MS, ClockCheck, VoterClocks};
+
+#[cfg(test)]
+mod tests;

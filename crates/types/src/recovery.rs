@@ -129,6 +129,8 @@ pub enum Shutdown {
     Clean,
     /// It crashed and lost no acknowledged write: the machine did not reboot, or the flush policy was `always`.
     Lossless,
+    /// It lost its page cache under `auto`, and has what it had reported as synced. Only from `hanzo.version` 7.
+    Synced,
     /// It crashed, and unsynced writes may be lost.
     Lossy,
 }

@@ -23,6 +23,8 @@ messages! {
         rack_id: Str, since 11, ignorable;
         @0 cluster_id: Option<Str>, since 12, ignorable;
         @1 replica_state: ReplicaState, since 15;
+        // Not in Apache Kafka: a follower only reports its syncs, and reads nothing.
+        @10000 is_sync_report: bool, since 15, ignorable;
     }
     ReplicaState {
         replica_id: i32 = -1;
@@ -42,6 +44,14 @@ messages! {
         partition_max_bytes: i32;
         @0 replica_directory_id: Uuid, since 17, ignorable;
         @1 high_watermark: i64 = i64::MAX, since 18, ignorable;
+        // Not in Apache Kafka, and sent by followers only.
+        @10000 follower_sync: FollowerSync, since 15, ignorable;
+    }
+    FollowerSync {
+        synced_offset: i64 = -1;
+        truncations: i32;
+        flush_policy: i8;
+        speed: i8;
     }
     ForgottenTopic {
         topic: Str, until 12, ignorable;
@@ -77,6 +87,7 @@ messages! {
         // Not in Apache Kafka, and sent to followers only.
         @10000 tombstone_horizon: i64, since 12, ignorable;
         @10001 append_times: Vec<AppendTime>, since 12, ignorable;
+        @10002 requires_sync: bool, since 15, ignorable;
     }
     AppendTime {
         offset: i64;

@@ -15,6 +15,7 @@ mod process;
 mod requests;
 mod store;
 mod trace;
+mod upgrade;
 mod virtual_host;
 mod wait;
 

@@ -30,10 +30,7 @@ pub(super) fn single_replicas(cluster: &ClusterFacts) -> Option<Problem> {
         command.extend(named.iter().map(|topic| format!(" --topic={topic}")));
     }
 
-    let is_upgrade_pending = cluster.findings.iter().any(|(_, finding)| finding.kind == ProblemKind::UpgradePending);
-    let first =
-        if is_upgrade_pending { "see docs/cluster.md on min.insync.replicas during the copy, then " } else { "" };
-    let message = format!("{subject} one replica, which no other broker can take over; {first}run: {command}");
+    let message = format!("{subject} one replica, which no other broker can take over; run: {command}");
     let partitions = single().map(|partition| partition.name.clone()).collect();
     Some(Problem { partitions, ..Problem::new(ProblemKind::SingleReplica, named[0], message) })
 }

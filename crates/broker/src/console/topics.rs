@@ -199,7 +199,8 @@ pub(super) fn source_name(source: ConfigSource) -> &'static str {
 
 /// The keys that have an effect, and any other that is set.
 fn keys(pages: &Pages, image: &MetadataImage, topic: &str) -> Vec<TopicKey> {
-    let inherited = config_def::describe_topic_values(image, &pages.broker.static_config, &BTreeMap::new());
+    let factor = image.topic(topic).and_then(|topic| topic.lowest_replication_factor());
+    let inherited = config_def::describe_topic_values(image, &pages.broker.static_config, &BTreeMap::new(), factor);
     let resource = ConfigResource::topic(topic);
     let mut keys = Vec::new();
     for key in config_def::topic_keys() {

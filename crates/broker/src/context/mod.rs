@@ -88,6 +88,12 @@ impl Context {
         NewTopic::new(name, partition_count, i16::try_from(number("default.replication.factor")).unwrap_or(i16::MAX))
     }
 
+    /// The default replication factor, or `replicas` if that is more.
+    pub(crate) fn replication_factor_of_at_least(&self, replicas: usize) -> i16 {
+        let default = stream_metadata::config_def::default_replication_factor(&self.image(), &self.static_config);
+        i16::try_from(default.max(replicas as i64)).unwrap_or(i16::MAX)
+    }
+
     /// Runs `task` until it ends or the broker stops.
     pub(crate) fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         tasks::spawn(name, &self.stopping, task);

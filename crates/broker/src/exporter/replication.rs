@@ -1,7 +1,7 @@
 //! Metrics of replication and leadership that warn before partitions become unavailable.
 
 use stream_metadata::MetadataImage;
-use stream_metadata::config_def::min_insync_replicas;
+use stream_metadata::config_def::MinInsyncReplicas;
 
 use super::families::Families;
 use super::scrape::PartitionState;
@@ -25,7 +25,7 @@ impl ReplicationGauges {
         let follower_lag_max = replicas.iter().filter_map(|replica| replica.follower_lag).max().unwrap_or(0);
         let mut gauges = ReplicationGauges { follower_lag_max, ..ReplicationGauges::default() };
         for topic in image.topics().iter() {
-            let min_isr = min_insync_replicas(image, &broker.static_config, &topic.name);
+            let min_isr = MinInsyncReplicas::of(image, &broker.static_config, &topic.name);
             for partition in topic.partitions.values() {
                 gauges.not_preferred_leaders += usize::from(partition.leader != partition.replicas.first().copied());
                 if partition.leader == Some(broker.node_id()) {

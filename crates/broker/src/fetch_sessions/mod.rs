@@ -67,8 +67,8 @@ struct Topic {
 struct CachedPartition {
     topic: Arc<Topic>,
     partition: FetchPartition,
-    /// High watermark and log start of the last answer.
-    last_sent: Option<(i64, i64, i64)>,
+    /// High watermark, last stable offset and log start of the last answer, and whether it required a follower to sync.
+    last_sent: Option<(i64, i64, i64, bool)>,
 }
 
 impl CachedPartition {
@@ -405,7 +405,7 @@ impl FetchSession {
         let places = self.places.get_mut(&topic(requested));
         let Some(place) = places.and_then(|places| places.get_mut(&requested.partition.partition)) else { return true };
         let Some(cached) = self.order.get_mut(place) else { return true };
-        let last_sent = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
+        let last_sent = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset, data.requires_sync));
         let has_error = data.error_code != ErrorCode::None.code();
         let is_diverging = data.diverging_epoch.end_offset >= 0;
         // The client acts on these, and has to be told again for as long as it asks here.

@@ -29,7 +29,7 @@ use crate::broker::Broker;
 use crate::net::{Pending, Session};
 
 /// Effective configurations, keyed by a topic's overrides. Most topics of one request have the same overrides.
-type ConfigCache = HashMap<BTreeMap<String, String>, Vec<CreatableTopicConfigs>>;
+type ConfigCache = HashMap<(BTreeMap<String, String>, i16), Vec<CreatableTopicConfigs>>;
 
 /// Creates topics.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -170,7 +170,7 @@ fn topic_result(
         error_message: None,
         num_partitions: created.partition_count,
         replication_factor: created.replication_factor,
-        configs: Some(effective_configs(broker, cache, created.configs)),
+        configs: Some(effective_configs(broker, cache, created.configs, created.replication_factor)),
         topic_config_error_code: 0,
     }
 }
@@ -187,12 +187,14 @@ fn effective_configs(
     broker: &Broker,
     cache: &mut ConfigCache,
     overrides: BTreeMap<String, String>,
+    replication_factor: i16,
 ) -> Vec<CreatableTopicConfigs> {
-    let describe = |overrides: &BTreeMap<String, String>| {
-        let entries = config_def::describe_topic_values(&broker.image(), &broker.static_config, overrides);
+    let describe = |(overrides, factor): &(BTreeMap<String, String>, i16)| {
+        let factor = usize::try_from(*factor).ok();
+        let entries = config_def::describe_topic_values(&broker.image(), &broker.static_config, overrides, factor);
         entries.into_iter().map(config_result).collect()
     };
-    cache.entry(overrides).or_insert_with_key(describe).clone()
+    cache.entry((overrides, replication_factor)).or_insert_with_key(describe).clone()
 }
 
 fn config_result(entry: ConfigEntry) -> CreatableTopicConfigs {

@@ -7,7 +7,7 @@
 //! - v3: types and documentation.
 //! - Only asked-for keys where keys are named; a broker answers for itself only.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use stream_codec::Str;
@@ -76,6 +76,8 @@ struct Likeness<'a> {
     kind: ConfigResourceType,
     /// Of a broker, and of whatever has values of its own; else empty.
     name: &'a str,
+    /// Of a topic. Its default `min.insync.replicas` depends on it.
+    replication_factor: Option<usize>,
     /// The keys that are asked for; none for all.
     keys: &'a [Str],
 }
@@ -103,22 +105,28 @@ fn find<'a>(
         }
         _ => {}
     }
+
+    let topic = image.topic(name).filter(|_| kind == ConfigResourceType::Topic);
+    let replication_factor = topic.and_then(|topic| topic.lowest_replication_factor());
     let has_own = image.configs().get(&ConfigResource { kind, name: name.to_owned() }).is_some();
     let name = if has_own || kind == ConfigResourceType::Broker { name } else { "" };
     // An empty list is what some clients send for all.
-    Ok(Likeness { kind, name, keys: resource.configuration_keys.as_deref().unwrap_or_default() })
+    Ok(Likeness { kind, name, replication_factor, keys: resource.configuration_keys.as_deref().unwrap_or_default() })
 }
 
 fn configs(
     broker: &Broker,
     image: &MetadataImage,
-    Likeness { kind, name, keys }: &Likeness<'_>,
+    Likeness { kind, name, replication_factor, keys }: &Likeness<'_>,
     body: &DescribeConfigsRequest,
 ) -> Vec<DescribeConfigsResourceResult> {
     let config = &broker.static_config;
     let keys: HashSet<&str> = keys.iter().map(|key| &**key).collect();
     let is_wanted = |key: &str| keys.is_empty() || keys.contains(key);
     let entries = match kind {
+        ConfigResourceType::Topic if name.is_empty() => {
+            config_def::describe_topic_values(image, config, &BTreeMap::new(), *replication_factor)
+        }
         ConfigResourceType::Topic => config_def::describe_topic(image, config, name),
         ConfigResourceType::Broker if name.is_empty() => config_def::describe_default_broker(image),
         ConfigResourceType::BrokerLogger => {

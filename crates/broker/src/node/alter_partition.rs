@@ -49,14 +49,25 @@ fn poll(broker: &Broker, proposer: &mut IsrProposer) -> IsrEffects {
         let partition = broker.partitions.get(topic_id, index);
         let keeps_isr = broker.replication.fetch_watch.lock().keeps_isr((topic_id, index));
         let lag_max = if keeps_isr { Duration::MAX } else { lag_max };
-        partition.map_or(IsrDecision::Keep, |partition| partition.review_isr(now, lag_max, registered))
+        let Some(partition) = partition else { return IsrDecision::Keep };
+        partition.review_isr(now, lag_max, broker.disk_watch.sync_speed(&partition), registered)
     })
 }
 
 async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(PartitionKey, IsrProposal)>) {
     let mut partitions = Vec::with_capacity(request.len());
-    for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch, .. }) in request {
-        partitions.push(InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete });
+    for ((topic_id, index), proposal) in request {
+        let IsrProposal { isr, joining, incomplete, ends_reassignment, leader_epoch, partition_epoch, .. } = proposal;
+        partitions.push(InSyncReplicas {
+            topic_id,
+            index,
+            leader_epoch,
+            partition_epoch,
+            isr,
+            joining,
+            incomplete,
+            ends_reassignment,
+        });
     }
     let command = AlterPartition { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch(), partitions };
     let Ok(Reply::AlterPartition(reply)) = broker.controller.submit(Command::AlterPartition(command)).await else {
@@ -71,15 +82,24 @@ async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(Partiti
 /// Only the leader knows why a follower leaves the ISR. It logs that before the request, which fails while there is no controller.
 fn log_removals(broker: &Broker, request: &[(PartitionKey, IsrProposal)]) {
     let mut lagging = BTreeMap::<_, PartitionNames>::new();
+    let mut slow = BTreeMap::<_, PartitionNames>::new();
     for ((topic_id, index), proposal) in request {
         let Some(partition) = broker.partitions.get(*topic_id, *index) else { continue };
         for follower in &proposal.lagging {
             lagging.entry(follower).or_default().add(&partition.id.topic, *index, "");
         }
+        for follower in &proposal.slow {
+            slow.entry(follower).or_default().add(&partition.id.topic, *index, "");
+        }
         if let Some(follower) = proposal.incomplete {
             tracing::warn!(target: "partitions", partition = %partition.id,
                 "broker {follower} fetches below the high watermark, so it lacks committed records; removing it from the ISR");
         }
+    }
+
+    for (follower, partitions) in slow {
+        tracing::info!(target: "partitions",
+            "the syncs of broker {follower} stay seconds behind; removing it from the ISR of {partitions}");
     }
     let lag_max_ms = broker.config.cluster.replica_lag_max.as_millis();
     for (follower, partitions) in lagging {

@@ -13,11 +13,12 @@ use tokio::sync::mpsc;
 
 use super::{alter_partition, full_dirs, internal_topics, membership, relocate};
 use crate::broker::Broker;
-use crate::clock::Clock;
+use crate::context::Context;
 use crate::net::{self, BoundListener};
 use crate::replication::{FetchSettings, Replication};
 use crate::storage::data_dir::DataDir;
-use crate::storage::partitions::{DiskSpace, LogDirs, Partition};
+use crate::storage::disk_watch::DiskWatch;
+use crate::storage::partitions::Partition;
 use crate::tasks;
 
 /// How the other nodes are reached, and this one by them.
@@ -43,13 +44,12 @@ pub(super) fn router_settings(config: &ServerConfig) -> RouterSettings {
 
 /// Creates the replication, and the queue of partitions whose ISR needs a review.
 pub(super) fn replication(
-    config: &ServerConfig,
+    context: &Context,
     cluster_id: &str,
-    clock: Clock,
     fetchers_min: usize,
-    log_dirs: &Arc<LogDirs>,
-    disk_space: &Arc<DiskSpace>,
+    disk_watch: &Arc<DiskWatch>,
 ) -> (Replication, mpsc::Receiver<Arc<Partition>>) {
+    let config = &context.config;
     let settings = FetchSettings {
         node_id: config.node_id,
         cluster_id: cluster_id.into(),
@@ -60,11 +60,12 @@ pub(super) fn replication(
         wait: config.cluster.fetch_wait,
         partition_bytes_max: config.cluster.partition_bytes_max,
         response_bytes_max: config.cluster.response_bytes_max,
-        disk_space: Arc::clone(disk_space),
+        disk_space: Arc::clone(&context.disk_space),
+        disk_watch: Arc::clone(disk_watch),
         throttle: Arc::default(),
         remote_starts: config.store.is_some().then(Arc::default),
     };
-    Replication::new(clock, settings, Arc::clone(log_dirs), config.cluster.session_timeout)
+    Replication::new(context.clock, settings, Arc::clone(&context.log_dirs), config.cluster.session_timeout)
 }
 
 /// Lets the other voters in, without whom there is no controller; the listeners that are left are for clients.

@@ -24,7 +24,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
         }
         let partitions = full(&broker).await;
         if !partitions.is_empty() {
-            broker.step_aside(true, partitions).await;
+            broker.step_aside(true, partitions, None).await;
         }
         follow_log_starts(&broker).await;
     }

@@ -29,6 +29,7 @@ mod relocate;
 mod remote_ranges;
 mod remove_logs;
 mod report_logs;
+mod run_marker;
 mod serve;
 mod start;
 mod startup_retry;

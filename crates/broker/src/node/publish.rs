@@ -16,6 +16,7 @@ use stream_config::ConnectionLimits;
 use stream_log::LogError;
 use stream_metadata::config_def::dedup::DedupSettings;
 use stream_metadata::config_def::{self, ConfigKey};
+use stream_metadata::features::is_durable_by_default;
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicChanges, TopicImage, migration};
 use stream_partition::Assignment;
 use stream_types::{PartitionIndex, planted};
@@ -106,6 +107,13 @@ impl Publisher {
         // Open the logs before handlers see the image. Otherwise Metadata would name this broker as the leader while Produce fails.
         if !before.shares_topics_with(image) {
             self.apply_topics(&before, image, &changes).await;
+        }
+
+        // The level changes the commit rule and the default min ISR of every partition.
+        if is_durable_by_default(image) != is_durable_by_default(&before) {
+            for topic in image.topics().iter() {
+                self.update_assignments(image, topic);
+            }
         }
 
         // The logs are open by now, so every partition's worker gets the change.
@@ -298,6 +306,7 @@ pub(super) fn assignment(
     let partition = &topic.partitions[&index];
     // A single node is elected by its registration, before it knows its epoch.
     let is_registered = broker.broker_epoch() >= 0 || broker.controller.started_alone();
+    let has_sync_reports = is_durable_by_default(image);
 
     Assignment {
         leader: partition.leader_for(broker.node_id(), is_registered),
@@ -307,6 +316,10 @@ pub(super) fn assignment(
         isr: partition.isr.clone(),
         adding: partition.adding_replicas.clone(),
         unproven: topic.unproven_replicas(partition, &partition.replicas),
+        remaining: if has_sync_reports { partition.remaining_isr() } else { Vec::new() },
+        needs_verification: partition.only_survivor().is_some(),
+        default_min_insync_replicas: config_def::unset_min_insync_replicas(image, partition.replication_factor()),
+        has_sync_reports,
         eligible: partition.eligible_or_last_known(),
         election: partition.recovery.election,
         mirror: image.mirror_role(topic.id, index),

@@ -21,6 +21,8 @@ use crate::storage::data_dir::{DataDir, LOCK, boot_id};
 const WARN_AFTER: Duration = Duration::from_secs(5);
 /// How long the client listeners wait for the controller to unfence this broker.
 const UNFENCE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// How long a broker of a new cluster waits for the other voters to register.
+const FOUNDERS_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Registers this broker's endpoints. Afterwards the image has everything that was in the metadata log. Returns the registration, if this
 /// node is a broker.
@@ -68,8 +70,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
     // Not earlier: every registration must report what a power loss took, until the controller has recorded it.
     broker.log_dirs.forget_removed_logs();
     if command.fenced {
-        let log_dirs = Arc::clone(&broker.log_dirs);
-        tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch)).await.map_err(NodeError::storage)?;
+        write_run_markers(broker, run, epoch).await?;
     }
     boot_id::note(&*broker.host, &data_dir.metadata_dir());
 
@@ -81,9 +82,35 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
     broker.replication.set_registered(epoch);
     set_unknown_aside(broker).await?;
     report_missing_dirs(broker);
+    wait_for_founders(broker).await;
 
     // Whatever happens while it runs, its logs are as it left them.
     Ok(Some(RegisterBroker { is_whole: true, disks: None, ..command }))
+}
+
+async fn write_run_markers(broker: &Arc<Broker>, run: RunFacts, epoch: i64) -> Result<(), NodeError> {
+    let (log_dirs, facts) = (Arc::clone(&broker.log_dirs), run.clone());
+    tokio::task::spawn_blocking(move || log_dirs.registered(&facts, epoch)).await.map_err(NodeError::storage)?;
+
+    if broker.config.flush_policy == FlushPolicy::Auto {
+        broker.spawn("run markers", super::run_marker::mark_commit_rule(Arc::clone(broker), run, epoch));
+    }
+    Ok(())
+}
+
+/// The first topics of a new cluster get as many replicas as it has brokers, so its voters wait for each other before they serve.
+/// The wait is short, because a voter may be only a controller.
+async fn wait_for_founders(broker: &Broker) {
+    let (voters, image) = (&broker.config.quorum_voters, broker.image());
+    let is_voter = voters.iter().any(|voter| voter.node_id == broker.node_id());
+    let has_default = broker.static_config.configured_number(&image, "default.replication.factor").is_none();
+    if !is_voter || !has_default || image.topics().iter().next().is_some() {
+        return;
+    }
+
+    let mut applied = broker.controller.follow_applied();
+    let registered = applied.wait_for(|_| voters.iter().all(|voter| broker.image().broker(voter.node_id).is_some()));
+    let _ = tokio::time::timeout(FOUNDERS_WAIT_MAX, registered).await;
 }
 
 fn advertised_endpoints(broker: &Broker) -> Vec<Endpoint> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stream_config::FlushPolicy;
 use stream_http::Sockets;
+use stream_metadata::features::is_durable_by_default;
 use tokio::sync::mpsc;
 
 use super::{Node, NodeError, NodeFuture, cluster, expired_tokens, redundant_credentials, register};
@@ -127,6 +128,9 @@ fn announce(broker: &Broker, data_dir: &DataDir) {
     tracing::info!("data in {} ({new}cluster {}, node {})", dirs.join(", "), data_dir.cluster_id, config.node_id);
     let acknowledged = match config.flush_policy {
         FlushPolicy::Auto if broker.controller.started_alone() => "every acknowledged record is synced to disk",
+        FlushPolicy::Auto if is_durable_by_default(&broker.image()) => {
+            "every acknowledged record is in all in-sync replicas, and synced on two of them or on the only one"
+        }
         FlushPolicy::Auto => "every acknowledged record is in all in-sync replicas, and synced where that is one",
         FlushPolicy::Always => "every acknowledged record is synced on each in-sync replica",
         FlushPolicy::Never => "the operating system decides when records reach the disk",

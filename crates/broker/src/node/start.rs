@@ -153,16 +153,12 @@ fn assemble(
     data_dir: &DataDir,
 ) -> Result<(Arc<Broker>, mpsc::Receiver<Arc<Partition>>), NodeError> {
     let (config, clock, shared) = (&context.config, context.clock, || Arc::clone(context));
-    let (replication, to_review) = cluster::replication(
-        config,
-        &data_dir.cluster_id,
-        clock,
-        pools.fetchers,
-        &context.log_dirs,
-        &context.disk_space,
-    );
+    let (replication, to_review) = cluster::replication(context, &data_dir.cluster_id, pools.fetchers, &disk_watch);
     let (metrics, memory) = (Metrics::new(), memory(config));
-    let workers = start_workers(context, data_dir, Arc::clone(&disk), &metrics, memory.budget(), pools.append_threads)?;
+    let flusher =
+        Flusher::start(Arc::clone(&context.host), clock, Arc::clone(&metrics.flushes), Arc::clone(&disk_watch))
+            .map_err(|error| NodeError::storage(format!("cannot start the flusher: {error}")))?;
+    let workers = start_workers(context, data_dir, Arc::clone(&disk), flusher, memory.budget(), pools.append_threads)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
     let groups = Arc::new(GroupCoordinator::start(clock, memory.budget(), config, &group_metadata, cores));
@@ -246,7 +242,7 @@ fn start_workers(
     context: &Context,
     data_dir: &DataDir,
     disk: Arc<dyn Disk>,
-    metrics: &Metrics,
+    flusher: Flusher,
     memory: &Arc<MemoryBudget>,
     threads: usize,
 ) -> Result<Workers, NodeError> {
@@ -254,8 +250,7 @@ fn start_workers(
     let context = WorkerContext {
         clock,
         is_same_boot: data_dir::boot_id::is_known(&**host, &data_dir.metadata_dir()),
-        flusher: Flusher::start(Arc::clone(host), clock, Arc::clone(&metrics.flushes))
-            .map_err(|error| NodeError::storage(format!("cannot start the flusher: {error}")))?,
+        flusher,
         shared: Shared {
             node_id: config.node_id,
             flush_policy: flush_policy(config),

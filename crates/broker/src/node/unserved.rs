@@ -1,4 +1,4 @@
-//! A leader that cannot serve steps aside: no follower can fetch from it, or its reads keep failing.
+//! A leader that cannot serve steps aside: no follower can fetch from it, its reads keep failing, or its syncs stay behind.
 //!
 //! [`FetchWatch`] decides when, and the controller to whom. The report is repeated while its cause lasts, so that the partitions are not
 //! handed back.
@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::commands::{Obstacle, StepAside, Unserved};
+use stream_metadata::features::is_durable_by_default;
 use stream_metadata::{Command, MetadataImage};
-use stream_replication::{FetchWatch, PartitionKey, Unfetched};
+use stream_replication::{FetchWatch, PartitionKey, SyncSpeed, Unfetched};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, planted};
 
 use crate::broker::Broker;
@@ -38,6 +39,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     let mut applied = broker.controller.follow_applied();
     let mut fetches = Reporter::default();
     let mut reads = Reporter::default();
+    let mut syncs = Reporter::default();
     while broker.stopping.sleep(FetchWatch::TICK).await {
         let image = broker.image();
         if image.brokers().count() < 2 || planted::is("a-leader-never-yields") {
@@ -48,6 +50,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
         let (obstacle, report) = missing_fetches(&broker, &image);
         fetches.send(&broker, obstacle, report).await;
         reads.send(&broker, Obstacle::FailingReads, failing_reads(&broker, &image)).await;
+        syncs.send(&broker, Obstacle::SlowSyncs, slow_syncs(&broker, &image)).await;
     }
 }
 
@@ -102,6 +105,23 @@ fn failing_reads(broker: &Broker, image: &MetadataImage) -> Report {
     report
 }
 
+fn slow_syncs(broker: &Broker, image: &MetadataImage) -> Report {
+    let mut report = Report::default();
+    if !broker.disk_watch.has_slow_syncs() || !is_durable_by_default(image) {
+        return report;
+    }
+
+    let is_slow = |partition: &Arc<Partition>| broker.disk_watch.sync_speed(partition) == SyncSpeed::Slow;
+    for partition in broker.partitions.all().into_iter().filter(is_slow) {
+        let key = (partition.topic_id, partition.id.partition);
+        report.obstructed.push(key);
+        if partition.can_yield_to_faster_replica() {
+            report.yielded.push((key, partition.leader_epoch()));
+        }
+    }
+    report
+}
+
 impl Reporter {
     async fn send(&mut self, broker: &Broker, obstacle: Obstacle, report: Report) {
         let now = broker.clock.monotonic();
@@ -118,6 +138,7 @@ impl Reporter {
             has_records: true,
             partitions: report.obstructed.clone(),
             unserved: Some(Unserved { obstacle, yielded }),
+            successor: None,
         };
         // A lost report is repeated. If the empty one is lost, the controller lets the one before it expire.
         let _ = tokio::time::timeout(REPORT_INTERVAL, broker.controller.submit(Command::StepAside(command))).await;
@@ -134,6 +155,7 @@ fn log(broker: &Broker, obstacle: Obstacle, report: &Report) {
     let session_ms = broker.config.cluster.session_timeout.as_millis();
     let cause = match obstacle {
         Obstacle::FailingReads => "reads keep failing".to_owned(),
+        Obstacle::SlowSyncs => "syncs stay seconds behind".to_owned(),
         Obstacle::NoFetches | Obstacle::Unreachable => {
             format!("no follower has fetched from this broker for {session_ms} ms (broker.session.timeout.ms)")
         }

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::LogError;
+use stream_log::{LogError, set_aside};
 use stream_metadata::commands::ReplicaReport;
 use stream_metadata::{PartitionImage, TopicChanges};
 use stream_replication::{Absent, Observation, PartitionKey, Phase, Repair, RepairStep, Search, Verdict};
@@ -208,12 +208,23 @@ impl Repairer {
                 if partition.is_damaged() || !self.verify().await {
                     return search;
                 }
-                // It is repeated while the reassignment lasts.
-                let _ = report_replica::send(&broker, &partition, assigned.leader_epoch, ReplicaReport::Verified).await;
+                self.report_verified(assigned).await;
             }
             _ => {}
         }
         search
+    }
+
+    /// This replica is the only one that a reassignment keeps, and its log is intact. That is repeated while the reassignment lasts.
+    async fn report_verified(&self, assigned: &PartitionImage) {
+        let (broker, partition) = (&self.broker, &self.partition);
+        if assigned.leader == Some(broker.node_id()) && partition.has_sync_reports() {
+            // The leader ends the reassignment itself, once it has synced its log too.
+            partition.set_verified();
+            broker.replication.review(partition);
+        } else {
+            let _ = report_replica::send(broker, partition, assigned.leader_epoch, ReplicaReport::Verified).await;
+        }
     }
 
     async fn repair(&mut self, assigned: &PartitionImage) -> Search {
@@ -265,12 +276,35 @@ impl Repairer {
         }
         self.first_lost = None;
         self.partition.recovery(|state| state.has_loss = false);
+        self.end_damaged_copies(!has_loss && !is_deleted).await;
         match (has_loss, is_deleted) {
             (false, false) => tracing::info!(partition = %self.partition.id, "the damaged log is repaired"),
             _ => {
                 tracing::info!(partition = %self.partition.id, "the log has no damage any more: those records are deleted or given up")
             }
         }
+    }
+
+    /// Marks the damaged bytes that this repair has set aside, if their records are all back. The status then leaves them out.
+    async fn end_damaged_copies(&self, is_repaired: bool) {
+        let dirs = self.partition.take_damaged_copies();
+        if !is_repaired {
+            return;
+        }
+
+        let disk = self.broker.host.disk();
+        let mark = move || Ok(dirs.iter().try_for_each(|dir| set_aside::mark_repaired(&*disk, dir))?);
+        if let Err(error) = blocking(mark).await {
+            tracing::warn!(partition = %self.partition.id, "the damaged bytes that were set aside stay in the status: {error}");
+        }
+    }
+
+    /// Whether the leader has every committed record that this log may have.
+    fn has_leader_all_records(&self, assigned: &PartitionImage) -> bool {
+        // A log that does not open was never compared with the winner of an election.
+        let may_differ = assigned.recovery.election.is_some() && self.partition.reader().is_none();
+        let has_loss = self.partition.recovery(|state| state.has_loss) || self.partition.due_loss().is_some();
+        !(may_differ || has_loss || assigned.recovery.loss.is_some())
     }
 
     /// Reads the whole log, unless that was done since its last damage; whether it is intact.
@@ -296,20 +330,27 @@ impl Repairer {
 
     /// Whether it has asked the controller for another leader.
     async fn yield_leadership(&self, assigned: &PartitionImage) -> bool {
+        let mut has_candidate = false;
         let candidates = assigned.isr.iter().chain(&assigned.eligible_leader_replicas);
         for node in candidates.filter(|node| **node != self.broker.node_id()) {
-            // Any replica serves more than a log that does not open.
-            let is_intact = log_ranges::is_intact(&self.broker, *node, &self.partition, false).await;
-            if self.condition == LogCondition::Unopenable || matches!(is_intact, Ok(true)) {
-                self.step_aside().await;
+            // The controller does not know which replicas are damaged. Two that are would pass the leadership back and forth.
+            if matches!(log_ranges::is_intact(&self.broker, *node, &self.partition, false).await, Ok(true)) {
+                self.step_aside(Some(*node)).await;
                 return true;
             }
+            has_candidate = true;
         }
-        false
+
+        // Any replica serves more than a log that does not open.
+        let must_yield = has_candidate && self.condition == LogCondition::Unopenable;
+        if must_yield {
+            self.step_aside(None).await;
+        }
+        must_yield
     }
 
-    async fn step_aside(&self) {
-        self.broker.step_aside(false, vec![(self.partition.topic_id, self.partition.id.partition)]).await;
+    async fn step_aside(&self, successor: Option<NodeId>) {
+        self.broker.step_aside(false, vec![(self.partition.topic_id, self.partition.id.partition)], successor).await;
     }
 
     async fn search(&mut self) -> Search {
@@ -370,7 +411,9 @@ impl Repairer {
         let repair = *self.copy.get_or_insert_with(begin);
         match repair.step(assigned.leader, assigned.leader_epoch, &assigned.isr, &assigned.eligible_leader_replicas) {
             RepairStep::Wait => {}
-            RepairStep::StepAside => self.step_aside().await,
+            RepairStep::StepAside => self.step_aside(None).await,
+            // An election could rely on this log. The leader's next report ends that.
+            RepairStep::Discard { .. } if assigned.recovery.of(broker.node_id()).is_witness() => {}
             RepairStep::Discard { leader } => {
                 // A staged copy was verified as it came. It is brought up to date, since this replica has fetched since.
                 let is_verified = match self.staged {
@@ -379,7 +422,9 @@ impl Repairer {
                 };
                 // Both take long, and the decision holds only for the leader epoch in which it was made.
                 let is_current = self.assigned().is_some_and(|now| now.leader_epoch == assigned.leader_epoch);
+                let has_leader_all = self.has_leader_all_records(&assigned);
                 if is_verified && is_current && self.replace(leader).await {
+                    self.end_damaged_copies(has_leader_all).await;
                     self.condition = LogCondition::Unverified;
                     self.stop_copy();
                     return true;

@@ -67,7 +67,7 @@ pub(super) async fn truncate(
     .await?;
     if is_done {
         partition.recovery(|state| state.has_loss = true);
-        // Under `always` a follower fetches only once its log is synced.
+        // The leader may wait for this sync before the follower joins the ISR.
         partition.sync_at_once();
         broker.replication.reconnect();
     }

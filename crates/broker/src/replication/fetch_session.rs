@@ -3,17 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_replication::FetchPosition;
-use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
-use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
+use stream_types::{Monotonic, NodeId, Uuid};
+use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 
-use super::{FetchSettings, Key};
+use super::{FetchSettings, Key, position};
 use crate::storage::partitions::Partition;
 
-/// The backoff of a partition that has to sync first, or does not know its leader yet.
+/// The backoff of a partition that does not know its leader yet or, below `hanzo.version` 7, has to sync first.
 const NOT_READY_BACKOFF: Duration = Duration::from_millis(2);
 /// The backoff of a partition whose log is not open.
 const UNOPENED_BACKOFF: Duration = Duration::from_millis(500);
@@ -92,7 +91,7 @@ impl FetchSession {
         let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
         let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         for key in std::mem::take(&mut self.due) {
-            let (topic_id, PartitionIndex(index)) = key;
+            let (topic_id, index) = key;
             let partition = partitions.get(&key);
             let backoff = match partition.and_then(|partition| settings.must_wait(partition, now)) {
                 Some(pause) => Some(now.plus(pause)),
@@ -101,8 +100,8 @@ impl FetchSession {
                     self.backoffs.get(&key).copied().filter(|moment| *moment > now || self.positions.contains_key(&key))
                 }
             };
-            let position = partition.filter(|_| backoff.is_none()).and_then(|partition| partition.next_fetch());
-            let position = position.filter(|position| position.leader == leader);
+            let ready = partition.filter(|_| backoff.is_none());
+            let position = ready.and_then(|partition| settings.next_fetch(leader, partition));
             if position.is_some() && self.positions.get(&key) == position.as_ref() {
                 continue;
             }
@@ -110,19 +109,12 @@ impl FetchSession {
                 Some(position) => {
                     self.backoffs.remove(&key);
                     self.positions.insert(key, position);
-                    topics.entry(topic_id).or_default().push(FetchPartition {
-                        partition: index,
-                        current_leader_epoch: position.current_leader_epoch.get(),
-                        fetch_offset: position.fetch_offset.get(),
-                        last_fetched_epoch: position.last_fetched_epoch.get(),
-                        log_start_offset: position.log_start.get(),
-                        partition_max_bytes: settings.partition_bytes_max,
-                        ..FetchPartition::default()
-                    });
+                    let named = position::to_wire(index, position, settings.partition_bytes_max);
+                    topics.entry(topic_id).or_default().push(named);
                 }
                 None => {
                     if self.positions.remove(&key).is_some() && self.session_id != 0 {
-                        forgotten.entry(topic_id).or_default().push(index);
+                        forgotten.entry(topic_id).or_default().push(index.get());
                     }
                     let Some(partition) = partition else {
                         self.backoffs.remove(&key);
@@ -137,7 +129,6 @@ impl FetchSession {
         }
         let topic = |(topic_id, partitions)| FetchTopic { topic_id, partitions, ..FetchTopic::default() };
         let forget = |(topic_id, partitions)| ForgottenTopic { topic_id, partitions, ..ForgottenTopic::default() };
-        let replica_epoch = settings.broker_epoch.load(Ordering::Acquire);
         FetchRequest {
             max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: 1,
@@ -146,7 +137,7 @@ impl FetchSession {
             session_epoch: self.epoch,
             topics: topics.into_iter().map(topic).collect(),
             forgotten_topics_data: forgotten.into_iter().map(forget).collect(),
-            replica_state: ReplicaState { replica_id: settings.node_id.get(), replica_epoch },
+            replica_state: settings.replica_state(),
             ..FetchRequest::default()
         }
     }

@@ -1,4 +1,5 @@
-//! The replica fetcher: replicates partitions that one broker leads, with one connection and one Fetch in flight.
+//! The replica fetcher: replicates partitions that one broker leads, with one Fetch in flight. The ends of its syncs are
+//! reported beside that (`sync_reporter`).
 //!
 //! A leader that gets no Fetch steps aside (`node/unserved`). So a follower that cannot replicate for reasons of its own sends empty ones.
 
@@ -9,21 +10,22 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_client::{ClientError, Connection};
-use stream_log::{LogError, SampleAge};
+use stream_log::SampleAge;
 use stream_partition::{FetchedPartition, FollowError, NextFetch};
 use stream_replication::{EpochEnd, FetchPosition, FetchResult};
 use stream_rpc::{ClientId, NodeIdentity};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, planted};
-use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState};
+use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use tokio::sync::{Notify, oneshot};
 
 use super::fetch_session::FetchSession;
+use super::log_starts::{LogStartSaver, Saved};
 use super::{FetchSettings, Key};
 use crate::clock::Clock;
-use crate::storage::partitions::{LogDirs, Partition, WorkerEvent};
+use crate::storage::partitions::{Arriving, LogDirs, Partition, SyncedFollowers, WorkerEvent};
 
 /// A version of Fetch with topic ids and the follower's broker epoch.
-const VERSION: i16 = 17;
+pub(super) const VERSION: i16 = 17;
 /// How long a leader may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// One failed connection that the next attempt replaces needs no operator.
@@ -31,7 +33,7 @@ const FAILURES_BEFORE_WARNING: u32 = 2;
 /// How much longer than `max_wait_ms` a leader may take (`replica.socket.timeout.ms`).
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The backoff after a leader has not responded.
-const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
+pub(super) const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// The backoff of a partition whose response could not be applied.
 const PARTITION_BACKOFF: Duration = Duration::from_millis(100);
 /// The range of the backoff while no partition can be fetched.
@@ -42,6 +44,9 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 /// Their `max_wait_ms`. The leader responds at once, and expects the next within this time.
 const KEEP_ALIVE_WAIT_MS: i32 = 1_000;
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The leader responds at once while a log start is not saved here. After a response without records the fetcher waits so long for
+/// the write, instead of fetching in a busy loop.
+const LOG_START_WAIT_MAX: Duration = Duration::from_millis(2);
 
 type Partitions = Arc<BTreeMap<Key, Arc<Partition>>>;
 
@@ -61,10 +66,11 @@ struct FetcherState {
 /// One replica fetcher of a leader.
 #[derive(Debug)]
 pub(super) struct Fetcher {
-    leader: NodeId,
-    clock: Clock,
-    settings: Arc<FetchSettings>,
+    pub(super) leader: NodeId,
+    pub(super) clock: Clock,
+    pub(super) settings: Arc<FetchSettings>,
     log_dirs: Arc<LogDirs>,
+    pub(super) synced: Arc<SyncedFollowers>,
     state: Mutex<FetcherState>,
     /// Wakes the fetcher after a change of `state`.
     changed: Notify,
@@ -72,11 +78,22 @@ pub(super) struct Fetcher {
 
 impl Fetcher {
     pub(super) fn new(leader: NodeId, clock: Clock, settings: Arc<FetchSettings>, log_dirs: Arc<LogDirs>) -> Fetcher {
-        Fetcher { leader, clock, settings, log_dirs, state: Mutex::default(), changed: Notify::new() }
+        Fetcher {
+            leader,
+            clock,
+            settings,
+            log_dirs,
+            synced: Arc::default(),
+            state: Mutex::default(),
+            changed: Notify::new(),
+        }
     }
 
     /// Adds a partition, or updates its leader epoch.
     pub(super) fn add_partition(&self, key: Key, partition: Arc<Partition>) {
+        // First: the Fetch that this leads to has every sync that ended earlier.
+        partition.sync_listener.store(Some(Arc::clone(&self.synced)));
+
         let mut state = self.state.lock();
         state.version += 1;
         state.must_reconnect |= Arc::make_mut(&mut state.partitions).insert(key, partition).is_none();
@@ -130,6 +147,12 @@ impl Fetcher {
 
     /// Fetches until the broker stops.
     pub(super) async fn run(self: Arc<Fetcher>) {
+        let mut log_starts = LogStartSaver::new(Arc::clone(&self.log_dirs));
+        self.follow_leader(&mut log_starts).await;
+        log_starts.finish().await;
+    }
+
+    async fn follow_leader(&self, log_starts: &mut LogStartSaver) {
         let mut failures = 0_u32;
 
         loop {
@@ -158,7 +181,12 @@ impl Fetcher {
                 continue;
             }
 
-            match self.fetch_from(&address).await {
+            let fetched = tokio::select! {
+                biased;
+                fetched = self.fetch_from(&address, log_starts) => fetched,
+                never = self.report_syncs(&address) => match never {},
+            };
+            match fetched {
                 Ok(()) => {
                     if failures >= FAILURES_BEFORE_WARNING {
                         tracing::info!("replication from broker {} has resumed", self.leader);
@@ -196,18 +224,17 @@ impl Fetcher {
         }
     }
 
-    async fn connect(&self, address: &str) -> Result<Connection, ClientError> {
+    pub(super) async fn connect(&self, address: &str) -> Result<Connection, ClientError> {
         let leader = NodeIdentity { cluster_id: Arc::clone(&self.settings.cluster_id), node_id: self.leader };
         stream_rpc::connect(address, &leader, ClientId::Follower, &self.settings.security, CONNECT_TIMEOUT).await
     }
 
     /// Sends a Fetch without partitions, outside the fetch session.
-    async fn keep_alive(&self, connection: &Connection) -> Result<(), ClientError> {
-        let replica_epoch = self.settings.broker_epoch.load(Ordering::Acquire);
+    pub(super) async fn keep_alive(&self, connection: &Connection) -> Result<(), ClientError> {
         let request = FetchRequest {
             max_wait_ms: KEEP_ALIVE_WAIT_MS,
             min_bytes: 0,
-            replica_state: ReplicaState { replica_id: self.settings.node_id.get(), replica_epoch },
+            replica_state: self.settings.replica_state(),
             ..FetchRequest::default()
         };
 
@@ -225,16 +252,26 @@ impl Fetcher {
     }
 
     /// Fetches on one connection, until it closes or some partitions cannot wait for its next response.
-    async fn fetch_from(&self, address: &str) -> Result<(), ClientError> {
+    async fn fetch_from(&self, address: &str, log_starts: &mut LogStartSaver) -> Result<(), ClientError> {
         let connection = self.connect(address).await?;
         let mut last_keep_alive = self.clock.monotonic();
         let (mut partitions, mut version) = self.partitions();
         let mut session = FetchSession::begin(&partitions);
+        let mut speed_changes = self.settings.disk_watch.speed_changes();
 
         loop {
             // On a full disk, an idle replica can run out of room at any time. It then stays due until it has room again.
             if self.settings.disk_space.is_any_full() {
                 session.mark_all_due(&partitions);
+            }
+
+            // An idle replica that has left the ISR for its slow disk can only return if the leader learns of the recovery.
+            let known_changes = std::mem::replace(&mut speed_changes, self.settings.disk_watch.speed_changes());
+            if speed_changes != known_changes {
+                session.mark_all_due(&partitions);
+            }
+            for key in self.synced.take_to_fetch() {
+                session.schedule(key, None);
             }
 
             let (newest, newest_version) = self.partitions();
@@ -274,7 +311,8 @@ impl Fetcher {
 
             // The next Fetch acknowledges these records, so it is built only after they are appended.
             let session_id = response.session_id;
-            self.with_keep_alives(&connection, self.process_response(&mut session, &partitions, response)).await;
+            let processed = self.process_response(&mut session, &partitions, log_starts, response);
+            self.with_keep_alives(&connection, processed).await;
             session.record_response(session_id, &partitions);
         }
     }
@@ -301,7 +339,7 @@ impl Fetcher {
         }
     }
 
-    fn partitions(&self) -> (Partitions, u64) {
+    pub(super) fn partitions(&self) -> (Partitions, u64) {
         let state = self.state.lock();
         (Arc::clone(&state.partitions), state.version)
     }
@@ -312,8 +350,18 @@ impl Fetcher {
     }
 
     /// Applies each partition's part of the response, concurrently.
-    async fn process_response(&self, session: &mut FetchSession, partitions: &Partitions, response: FetchResponse) {
+    async fn process_response(
+        &self,
+        session: &mut FetchSession,
+        partitions: &Partitions,
+        log_starts: &mut LogStartSaver,
+        response: FetchResponse,
+    ) {
         let mut pending = Vec::new();
+        let mut has_records = false;
+        // Held until all partitions are with their workers, so that one round of the journal syncs them.
+        let mut arriving: Option<Arriving> = None;
+
         for topic in response.responses {
             for data in topic.partitions {
                 let key = (topic.topic_id, PartitionIndex(data.partition_index));
@@ -324,24 +372,29 @@ impl Fetcher {
                     continue;
                 }
 
+                has_records |= data.records.as_ref().is_some_and(|records| !records.is_empty());
+                arriving.get_or_insert_with(|| partition.worker.arriving());
                 pending.push((key, partition, self.send_to_worker(partition, position, data)));
             }
         }
+        drop(arriving);
 
-        let mut unsaved = Vec::new();
         for (key, partition, done) in pending {
             match done.await {
                 Ok(NextFetch::Now) => session.schedule(key, None),
                 Ok(NextFetch::AfterBackoff) | Err(_) => self.back_off(session, key),
             }
             if partition.has_unsaved_log_start() {
-                unsaved.push(Arc::clone(partition));
+                log_starts.add(key, partition);
             }
         }
 
-        // A Fetch reports only a checkpointed log start, and DeleteRecords waits for that report.
-        if !unsaved.is_empty() {
-            self.save_log_starts(session, unsaved).await;
+        for (key, saved) in log_starts.poll(if has_records { Duration::ZERO } else { LOG_START_WAIT_MAX }).await {
+            match saved {
+                Saved::Done => session.schedule(key, None),
+                // After a backoff the leader's response names the partition again.
+                Saved::Failed => self.back_off(session, key),
+            }
         }
     }
 
@@ -384,24 +437,6 @@ impl Fetcher {
             None => partition.report_replication_error(self.clock.monotonic(), &FollowError::NoStore),
         }
     }
-
-    /// Checkpoints the log starts that one response has moved, all with one write.
-    async fn save_log_starts(&self, session: &mut FetchSession, partitions: Vec<Arc<Partition>>) {
-        let log_dirs = Arc::clone(&self.log_dirs);
-        let saving = partitions.clone();
-        let save = move || log_dirs.save_log_starts(saving.iter().map(|partition| &***partition));
-        let Ok(Err(error)) = tokio::task::spawn_blocking(save).await else { return };
-
-        // A directory that is full or offline is reported elsewhere.
-        if !error.is_no_space() && !matches!(error, LogError::Offline { .. }) {
-            tracing::error!("cannot checkpoint the log start offsets of followers: {error}");
-        }
-
-        for partition in partitions.iter().filter(|partition| partition.has_unsaved_log_start()) {
-            // After a backoff the leader's response names the partition again.
-            self.back_off(session, (partition.topic_id, partition.id.partition));
-        }
-    }
 }
 
 fn max_wait(request: &FetchRequest) -> Duration {
@@ -422,9 +457,12 @@ fn fetch_result(data: &PartitionData) -> FetchResult {
             log_start,
             end: EpochEnd { epoch: LeaderEpoch(diverging.epoch), end_offset: Offset(diverging.end_offset) },
         },
-        Some(ErrorCode::None) => {
-            FetchResult::Records { high_watermark, log_start, tombstone_horizon: Offset(data.tombstone_horizon) }
-        }
+        Some(ErrorCode::None) => FetchResult::Records {
+            high_watermark,
+            log_start,
+            tombstone_horizon: Offset(data.tombstone_horizon),
+            requires_sync: data.requires_sync,
+        },
         Some(ErrorCode::OffsetOutOfRange) => FetchResult::OutOfRange { log_start, log_end: high_watermark },
         _ => FetchResult::NotLeader,
     }

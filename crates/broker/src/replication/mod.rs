@@ -7,7 +7,10 @@ mod fetcher;
 pub(crate) mod has_room;
 pub(crate) mod leader_logs;
 pub(crate) mod log_ranges;
+mod log_starts;
+pub(crate) mod position;
 mod remote_starts;
+mod sync_reporter;
 mod throttle;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,12 +22,14 @@ use parking_lot::Mutex;
 use stream_client::Security;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, TopicChanges};
-use stream_replication::FetchWatch;
+use stream_replication::{FetchPosition, FetchWatch};
 use stream_rpc::address_of;
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid, limits};
+use stream_wire::fetch::ReplicaState;
 use tokio::sync::{Notify, mpsc};
 
 use crate::clock::Clock;
+use crate::storage::disk_watch::DiskWatch;
 use crate::storage::partitions::{DiskSpace, LogDirs, Partition, PartitionTable};
 use crate::tasks;
 use fetcher::Fetcher;
@@ -69,6 +74,8 @@ pub(crate) struct FetchSettings {
     pub(crate) response_bytes_max: i32,
     /// Replicas that have no room do not fetch.
     pub(crate) disk_space: Arc<DiskSpace>,
+    /// Leaders learn which replicas have a slow disk.
+    pub(crate) disk_watch: Arc<DiskWatch>,
     /// `follower.replication.throttled.rate`
     pub(crate) throttle: Arc<Throttle>,
     /// For partitions that are below their leader's local start; `None` on a broker without an object store.
@@ -79,6 +86,20 @@ impl FetchSettings {
     fn fetchers_per_leader(&self, config: &StaticConfig, image: &MetadataImage) -> usize {
         let configured = config.effective_number(image, "num.replica.fetchers").and_then(|count| count.try_into().ok());
         self.fetchers_min.max(configured.unwrap_or(1)).min(limits::REPLICA_FETCHERS_MAX)
+    }
+
+    /// This broker, as a Fetch names it.
+    fn replica_state(&self) -> ReplicaState {
+        ReplicaState { replica_id: self.node_id.get(), replica_epoch: self.broker_epoch.load(Ordering::Acquire) }
+    }
+
+    /// The partition's position, if it follows this leader and may fetch.
+    fn next_fetch(&self, leader: NodeId, partition: &Partition) -> Option<FetchPosition> {
+        let mut position = partition.next_fetch().filter(|position| position.leader == leader)?;
+        if let Some(report) = &mut position.sync {
+            report.speed = self.disk_watch.sync_speed(partition);
+        }
+        Some(position)
     }
 
     /// How long nothing is to be copied to this partition, if so.
@@ -200,6 +221,14 @@ impl Replication {
                 let leader = assigned.leader.filter(|leader| *leader != self.settings.node_id);
                 let follows = leader.and_then(|leader| Some((leader, partitions.get(topic.id, *index)?)));
                 self.assign(state, (topic.id, *index), follows);
+
+                // A reassignment may wait only for this leader, and an idle partition gets no Fetch that would lead to a review.
+                if assigned.leader == Some(self.settings.node_id)
+                    && assigned.is_reassigning()
+                    && let Some(partition) = partitions.get(topic.id, *index)
+                {
+                    self.review(&partition);
+                }
 
                 if let Some((preferred, others)) = assigned.replicas.split_first()
                     && assigned.leader != Some(*preferred)

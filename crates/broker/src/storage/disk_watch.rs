@@ -1,18 +1,22 @@
 //! Detects hung log directories: a disk operation has not returned within `hanzo.disk.timeout.ms`. `node/hung_disk` reacts.
-//! Shorter stalls are only reported.
+//! Shorter stalls are only reported. Replicas whose syncs stay behind (`sync_lag`) leave the ISR.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_disk::Disk;
 use stream_disk::watched::{InFlight, WatchedDisk};
 use stream_host::{Host, spawn_thread};
+use stream_partition::Replica;
+use stream_replication::SyncSpeed;
 use stream_types::NodeId;
 use tokio::sync::Notify;
+
+use super::sync_lag::SyncLag;
 
 /// Ticks are counted instead of time, so that a paused process does not blame its disk.
 const TICK: Duration = Duration::from_secs(1);
@@ -30,6 +34,8 @@ pub(crate) struct DiskWatch {
     /// Closes the connections of all clients.
     pub(crate) disconnect: Notify,
     is_withdrawn: AtomicBool,
+    /// How often the syncs of a directory have become slow, or have recovered.
+    speed_changes: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -38,6 +44,14 @@ struct WatchedDir {
     in_flight: Arc<InFlight>,
     is_hung: AtomicBool,
     stalls: Mutex<Option<Stalls>>,
+    syncs: SyncLag,
+}
+
+/// Why a log directory counts as slow. At least one applies.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Slowness {
+    pub(crate) are_syncs_behind: bool,
+    pub(crate) stalls: Option<Stalls>,
 }
 
 /// The stalls of a directory since it became slow.
@@ -72,6 +86,7 @@ impl DiskWatch {
             in_flight: Arc::default(),
             is_hung: AtomicBool::new(false),
             stalls: Mutex::new(None),
+            syncs: SyncLag::default(),
         };
         let dirs: Vec<WatchedDir> = paths.into_iter().map(watched).collect();
         let counted = dirs.iter().map(|dir| (dir.path.clone(), Arc::clone(&dir.in_flight))).collect();
@@ -98,9 +113,44 @@ impl DiskWatch {
         self.dirs.iter().map(|dir| (&*dir.path, dir.is_hung.load(Ordering::Relaxed)))
     }
 
-    /// The log directories that have stalled lately, and do not hang.
-    pub(crate) fn slow_dirs(&self) -> impl Iterator<Item = (&Path, Stalls)> {
-        self.dirs.iter().filter_map(|dir| Some((&*dir.path, (*dir.stalls.lock())?)))
+    /// The log directories that are slow, and do not hang.
+    pub(crate) fn slow_dirs(&self) -> impl Iterator<Item = (&Path, Slowness)> {
+        self.dirs.iter().filter_map(|dir| {
+            let are_syncs_behind = dir.syncs.speed() == SyncSpeed::Slow && !dir.is_hung.load(Ordering::Relaxed);
+            let stalls = *dir.stalls.lock();
+            (are_syncs_behind || stalls.is_some()).then_some((&*dir.path, Slowness { are_syncs_behind, stalls }))
+        })
+    }
+
+    /// Runs a sync of this replica's log, and notices if it takes long. `delays_commits`: a commit may wait for it.
+    pub(crate) fn watch_sync<T, Token>(
+        &self,
+        replica: &Replica<Token>,
+        delays_commits: bool,
+        sync: impl FnOnce() -> T,
+    ) -> T {
+        match self.dir_of(replica) {
+            Some(dir) => dir.syncs.watch(delays_commits, sync),
+            None => sync(),
+        }
+    }
+
+    /// That of the replica's log directory.
+    pub(crate) fn sync_speed<Token>(&self, replica: &Replica<Token>) -> SyncSpeed {
+        // Every Fetch asks for each of its partitions.
+        if self.dirs.iter().all(|dir| dir.syncs.speed() == SyncSpeed::Fast) {
+            return SyncSpeed::Fast;
+        }
+        self.dir_of(replica).map_or(SyncSpeed::Fast, |dir| dir.syncs.speed())
+    }
+
+    pub(crate) fn has_slow_syncs(&self) -> bool {
+        self.dirs.iter().any(|dir| dir.syncs.speed() == SyncSpeed::Slow)
+    }
+
+    /// Changes when the syncs of a directory become slow, and when they recover.
+    pub(crate) fn speed_changes(&self) -> u64 {
+        self.speed_changes.load(Ordering::Acquire)
     }
 
     /// Whether any log directory hangs.
@@ -117,8 +167,37 @@ impl DiskWatch {
         self.is_withdrawn.store(is_withdrawn, Ordering::Relaxed);
     }
 
+    fn dir_of<Token>(&self, replica: &Replica<Token>) -> Option<&WatchedDir> {
+        if let [only] = &self.dirs[..] {
+            return Some(only);
+        }
+        let log = replica.reader()?.dir();
+        self.dirs.iter().find(|dir| log.parent() == Some(&dir.path))
+    }
+
+    fn tick_syncs(&self, node: NodeId, dir: &WatchedDir) {
+        let was_slow = dir.syncs.speed() == SyncSpeed::Slow;
+        dir.syncs.tick();
+        let is_slow = dir.syncs.speed() == SyncSpeed::Slow;
+        if is_slow == was_slow {
+            return;
+        }
+
+        self.speed_changes.fetch_add(1, Ordering::Release);
+        let path = dir.path.display();
+        if is_slow {
+            tracing::warn!(
+                "log directory {path} of broker {node} is slow: its syncs stay seconds behind; check the disk"
+            );
+        } else {
+            tracing::info!("the syncs of log directory {path} keep up again");
+        }
+    }
+
     fn tick(&self, node: NodeId, timeout: Duration) {
         for dir in &self.dirs {
+            self.tick_syncs(node, dir);
+
             let path = dir.path.display();
             let waited = TICK * dir.in_flight.tick();
             let is_hung = waited >= timeout;

@@ -3,3 +3,4 @@
 pub mod data_dir;
 pub(crate) mod disk_watch;
 pub(crate) mod partitions;
+mod sync_lag;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{AclFilter, Client, ClientError, OfferedVersions, Target};
+use stream_catalog::default_min_insync_replicas;
+use stream_client::{AclFilter, Client, ClientError, ConfigResource, OfferedVersions, Partition, Target};
 use stream_security::acl::{AclHost, Permission};
 use stream_types::ErrorCode;
 use tokio::time::{Instant, sleep};
@@ -27,6 +28,8 @@ const FEATURES: [&str; 5] =
     ["hanzo.version", "transaction.version", "group.version", "share.version", "streams.version"];
 /// The `hanzo.version` from which an ALLOW for a subnet applies. Only a cluster that still runs 0.9.0 can be below it.
 const SUBNET_LEVEL: i16 = 5;
+/// The `hanzo.version` from which `min.insync.replicas` is 2 for a partition with three or more replicas, unless it is set.
+const MIN_ISR_LEVEL: i16 = 7;
 const TRIED: &str = "upgrading the cluster";
 /// How long a refusal is retried: the controller may not yet have heard a node that has just started.
 const RETRY_MAX: Duration = Duration::from_secs(2);
@@ -61,6 +64,11 @@ pub(crate) async fn run(arguments: UpgradeArguments) -> Result<(), CliError> {
     if upgrades[0].from < SUBNET_LEVEL && upgrades[0].to >= SUBNET_LEVEL {
         review_subnet_acls(&client, &arguments).await?;
     }
+    let mut stopped = Vec::new();
+    if upgrades[0].from < MIN_ISR_LEVEL && upgrades[0].to >= MIN_ISR_LEVEL {
+        stopped = partitions_that_would_stop(&client).await.tried(|| TRIED.to_owned())?;
+        review_stopped(&stopped, &arguments)?;
+    }
 
     let raised = upgrades.iter().filter(|upgrade| upgrade.from < upgrade.to);
     let levels: Vec<(&str, i16)> = raised.map(|upgrade| (upgrade.feature, upgrade.to)).collect();
@@ -73,6 +81,7 @@ pub(crate) async fn run(arguments: UpgradeArguments) -> Result<(), CliError> {
         let mut object = upgrades[0].as_json();
         object["dry_run"] = arguments.dry_run.into();
         object["features"] = upgrades.iter().map(Upgrade::as_json).collect();
+        object["stopped_partitions"] = stopped.into();
         return print_json(&object);
     }
     print(&upgrades.iter().map(|upgrade| upgrade.line(arguments.dry_run)).collect::<String>())
@@ -96,6 +105,45 @@ async fn review_subnet_acls(client: &Client, arguments: &UpgradeArguments) -> Re
         return Ok(());
     }
     confirm("upgrade, and allow these subnets")
+}
+
+/// The partitions that accept acks=all now, and have fewer in-sync replicas than the new default of `min.insync.replicas`.
+async fn partitions_that_would_stop(client: &Client) -> Result<Vec<String>, ClientError> {
+    let moving = client.reassignments().await?;
+
+    let mut stopped = Vec::new();
+    for topic in client.all_topics().await? {
+        let is_short = |partition: &&Partition| {
+            let moving = moving.iter().find(|one| one.topic == topic.name && one.partition == partition.index);
+            partition.isr.len() == 1 && default_min_insync_replicas(partition.replication_factor(moving)) > 1
+        };
+        let short: Vec<&Partition> = topic.partitions.iter().filter(is_short).collect();
+        if short.is_empty() {
+            continue;
+        }
+
+        let configs = client.describe_configs(&ConfigResource::topic(&topic.name), false).await?;
+        if configs.iter().any(|entry| entry.name == "min.insync.replicas" && entry.source.is_default()) {
+            stopped.extend(short.iter().map(|partition| format!("{}-{}", topic.name, partition.index)));
+        }
+    }
+    Ok(stopped)
+}
+
+fn review_stopped(stopped: &[String], arguments: &UpgradeArguments) -> Result<(), CliError> {
+    if stopped.is_empty() {
+        return Ok(());
+    }
+
+    eprintln!(
+        "WARN the upgrade raises the default min.insync.replicas to 2, so these partitions reject acks=all until a second \
+         replica is in sync: {}; wait for that, or set min.insync.replicas=1 on their topics",
+        escaped(&stopped.join(", "))
+    );
+    if arguments.dry_run || arguments.yes {
+        return Ok(());
+    }
+    confirm("upgrade, and stop these partitions")
 }
 
 impl Upgrade {

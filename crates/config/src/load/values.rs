@@ -94,7 +94,6 @@ pub(crate) fn log_level(reader: Reader<'_>) -> Result<String, ConfigError> {
 pub(super) fn topic_settings(reader: Reader<'_>) -> Result<TopicSettings, ConfigError> {
     Ok(TopicSettings {
         num_partitions: reader.int("num.partitions")?,
-        default_replication_factor: reader.int("default.replication.factor")? as i16,
         auto_create: reader.bool("auto.create.topics.enable")?,
         delete_enable: reader.bool("delete.topic.enable")?,
     })

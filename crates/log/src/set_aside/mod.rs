@@ -5,11 +5,13 @@
 //! ```
 //! Whole segments are renamed, which needs no space. The tail of a segment is copied, if it fits above the disk reserve. The files are
 //! outside the partition's directory, so that they outlive a move of the replica; [`prune`] limits them. An empty file
-//! `<offset>.committed` says that the records below that offset were committed, and that nobody has given them up.
+//! `<offset>.committed` says that the records below that offset were committed, and that nobody has given them up. An empty file
+//! `repaired` says that the log has every record again that the damaged bytes held.
 
 mod committed;
 mod held;
 mod prune;
+mod repaired;
 mod torn;
 mod write;
 
@@ -23,6 +25,7 @@ use crate::error::{Context, DiskError};
 
 pub use committed::{CommittedRecords, clear_committed};
 pub use prune::{Disposal, Kept, Limits, Pruned, delete, list, prune};
+pub use repaired::mark_repaired;
 pub(crate) use write::SetAsideWriter;
 pub use write::damaged_log;
 

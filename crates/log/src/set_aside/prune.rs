@@ -6,6 +6,7 @@ use stream_disk::{DirEntry, Disk};
 use stream_types::Offset;
 
 use super::committed::committed_end;
+use super::repaired::{self, is_repaired};
 use super::{DIR, Entry, entries, unless_removed};
 use crate::delete::{Cause, evict, evict_file};
 use crate::error::{Context, DiskError};
@@ -40,6 +41,15 @@ pub struct Kept {
     pub bytes: u64,
     /// Its records below this offset were committed, and may be in no log.
     pub committed_end: Option<Offset>,
+    /// Whether a repair has brought all its records back.
+    pub is_repaired: bool,
+}
+
+impl Kept {
+    fn read(disk: &dyn Disk, entry: Entry, bytes: u64) -> Result<Kept, DiskError> {
+        let committed_end = committed_end(disk, &entry)?;
+        Ok(Kept { is_repaired: is_repaired(disk, &entry.dir), entry, bytes, committed_end })
+    }
 }
 
 /// The result of [`prune`].
@@ -77,10 +87,11 @@ pub fn prune(
     let excess = bytes.saturating_sub(limits.bytes_max).max(lacking);
     let mut pruned = Pruned::default();
     for (files, entry, disposal) in found.into_iter().filter(|(files, _, _)| !files.is_empty()) {
+        let mut is_replaceable = |path: &Path| is_repaired(disk, &entry.dir) || is_held(&entry, path);
         let mut left = Vec::new();
         for (path, bytes) in files {
             match disposal {
-                Disposal::Evictable(cause) if pruned.evicted_bytes < excess && is_held(&entry, &path) => {
+                Disposal::Evictable(cause) if pruned.evicted_bytes < excess && is_replaceable(&path) => {
                     evict_file(disk, &entry, &path, cause)?;
                     pruned.evicted_bytes += bytes;
                 }
@@ -89,9 +100,7 @@ pub fn prune(
         }
         match disposal {
             Disposal::Evictable(cause) if left.is_empty() => evict(disk, &entry, cause)?,
-            _ => {
-                pruned.kept.push(Kept { committed_end: committed_end(disk, &entry)?, entry, bytes: left.iter().sum() })
-            }
+            _ => pruned.kept.push(Kept::read(disk, entry, left.iter().sum())?),
         }
     }
     Ok(pruned)
@@ -103,7 +112,9 @@ pub fn list(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<Kept>, DiskError> {
     for entry in entries(disk, &log_dir.join(DIR))? {
         let bytes = files(disk, &entry.dir)?.iter().map(|(_, bytes)| bytes).sum();
         // An empty one is about to be filled.
-        kept.extend((bytes > 0).then_some(Kept { committed_end: committed_end(disk, &entry)?, entry, bytes }));
+        if bytes > 0 {
+            kept.push(Kept::read(disk, entry, bytes)?);
+        }
     }
     Ok(kept)
 }
@@ -115,7 +126,10 @@ pub fn delete(disk: &dyn Disk, entry: &Entry) -> Result<(), DiskError> {
 
 /// The files of an entry and their sizes, lowest offset first.
 pub(super) fn files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(PathBuf, u64)>, DiskError> {
-    let (mut files, is_records) = (Vec::new(), |file: &DirEntry| !file.is_dir && !file.name.ends_with(name::COMMITTED));
+    let is_mark = |file: &DirEntry| file.name.ends_with(name::COMMITTED) || file.name == repaired::MARK;
+    let is_records = |file: &DirEntry| !file.is_dir && !is_mark(file);
+
+    let mut files = Vec::new();
     for file in unless_removed(disk.list(dir)).context("list", dir)?.into_iter().filter(is_records) {
         let path = dir.join(file.name);
         let bytes = unless_removed(disk.file_len(&path)).context("measure", &path)?;

@@ -1,7 +1,7 @@
 //! AlterPartition (KIP-497): a leader wants other replicas in sync.
 //!
 //! - What it asks rests on the partition epoch that it knows: whoever has missed a change is INVALID_UPDATE_VERSION.
-//! - A reassignment whose new replicas are now all in sync ends with it.
+//! - A reassignment whose new replicas are now all in sync ends with it, unless it waits for the leader to report their syncs.
 //! - Only brokers that are not fenced become in-sync replicas (KIP-841): INELIGIBLE_REPLICA. Who is fenced after that leaves by itself.
 //! - So is one that has registered again since its leader saw it catch up (KIP-903): it may have lost records with its power or its disk.
 //! - A follower that its leader reports as incomplete leaves the ISR and the eligible leader replicas.
@@ -47,6 +47,9 @@ pub struct InSyncReplicas {
     /// A follower that lacks committed records. `isr` is without it.
     #[serde(default)]
     pub incomplete: Option<NodeId>,
+    /// The replicas that a reassignment keeps have synced every committed record. Only from `hanzo.version` 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_reassignment: bool,
 }
 
 /// One answer for each partition asked for, in the order of the request.
@@ -74,16 +77,26 @@ impl Controller {
                 // The same request may come again, when the broker is back: with a new partition epoch it is too late then.
                 records.push(change_of(wanted.topic_id, wanted.index).into());
             }
-            records.push(altered?);
+            let change = altered?;
+            if !wanted.joining.is_empty() {
+                records.extend(self.end_witnesses(wanted));
+            }
+            records.push(change);
             Ok(())
         };
         let results = command.partitions.iter().map(&mut answer).collect();
         Decision { records, reply: AlterPartitionReply { results } }
     }
 
+    /// A replica joins by its log end. Together with one that left earlier, it could lack records that were committed in between.
+    fn end_witnesses(&self, wanted: &InSyncReplicas) -> Option<MetadataRecord> {
+        let partition = self.image.topics().by_id(wanted.topic_id)?.partition(wanted.index)?;
+        Some(partition.recovery.without_witnesses()?.to_record(wanted.topic_id, wanted.index).into())
+    }
+
     fn alter_isr(&self, broker: NodeId, wanted: &InSyncReplicas) -> Result<MetadataRecord, ApiError> {
         let refused = |code, message: String| Err(ApiError::new(code, message));
-        let InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete } = wanted;
+        let InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete, .. } = wanted;
         let topic = self.image.topics().by_id(*topic_id);
         let Some((topic, partition)) = topic.and_then(|topic| Some((topic, topic.partition(*index)?))) else {
             return refused(ErrorCode::UnknownTopicId, format!("there is no partition {index} of a topic {topic_id}"));
@@ -135,7 +148,7 @@ impl Controller {
         record.directories = self.found_again(partition, isr);
         let directories = record.directories.as_ref().unwrap_or(&partition.directories).clone();
         let partition = &PartitionImage { directories, ..PartitionImage::clone(partition) };
-        if !self.complete(partition, isr, &mut record) {
+        if !self.complete(partition, isr, wanted.ends_reassignment, &mut record) {
             record.isr = Some(isr.iter().map(|member| member.get()).collect());
         }
         self.note_eligible(topic, partition, &mut record, None);

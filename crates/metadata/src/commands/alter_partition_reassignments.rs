@@ -2,8 +2,10 @@
 //!
 //! - Those that it has and those that it is to have hold it together until the new ones are in sync; then the old ones go.
 //! - A reassignment that lowers the replication factor also waits until every remaining replica is in the ISR. Otherwise it would trade
-//!   in-sync replicas for ones that are down. If they are all in sync already, it completes in one record.
+//!   in-sync replicas for ones that are down.
 //! - One that keeps a single replica waits until that has verified its log: the others may be the only intact copies.
+//! - From `hanzo.version` 7, an electable replica is removed only when the leader reports that the remaining ones have synced every
+//!   committed record. That holds for a cancellation too.
 
 use std::collections::HashMap;
 
@@ -13,6 +15,7 @@ use stream_types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use super::leadership::{NO_LEADER, change_of};
 use super::{ApiError, Controller, Decision};
+use crate::features::is_durable_by_default;
 use crate::image::{PartitionImage, TopicImage};
 use crate::record::MetadataRecord;
 
@@ -39,12 +42,6 @@ pub struct PartitionReassignment {
 pub struct AlterPartitionReassignmentsReply {
     /// Why the partition stays where it is, if it does.
     pub results: Vec<Result<(), ApiError>>,
-}
-
-/// Who holds a partition, and who is in sync.
-struct Settled {
-    replicas: Vec<NodeId>,
-    isr: Vec<NodeId>,
 }
 
 impl Controller {
@@ -85,57 +82,79 @@ impl Controller {
         let Some((topic, partition)) = found else {
             return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("partition {name} does not exist")));
         };
-        let mut record = change_of(topic.id, name.partition);
-        let Some(target) = &wanted.replicas else {
-            let before = taken_back(name, partition)?;
-            self.settle(partition, &before, &mut record);
-            self.note_eligible(topic, partition, &mut record, None);
-            return Ok(Some(record.into()));
+        let planned = match &wanted.replicas {
+            Some(target) => self.planned(name, partition, target, may_change_factor)?,
+            None => cancelled(name, partition)?,
         };
+        if !planned.is_reassigning() && planned.replicas == partition.replicas && !partition.is_reassigning() {
+            return Ok(None);
+        }
+
+        let mut record = change_of(topic.id, name.partition);
+        let has_waited =
+            wanted.replicas.is_none() || (self.has_live_target(&planned) && planned.only_survivor().is_none());
+        if has_waited && !self.awaits_leader(&planned) {
+            self.settle(partition, &planned, &mut record);
+            self.note_eligible(topic, partition, &mut record, None);
+        } else {
+            record.directories = Some(self.directories(partition, &planned.replicas));
+            record.replicas = Some(ids(&planned.replicas));
+            record.adding_replicas = Some(ids(&planned.adding_replicas));
+            record.removing_replicas = Some(ids(&planned.removing_replicas));
+        }
+        Ok(Some(record.into()))
+    }
+
+    /// The partition while it moves to `target`.
+    fn planned(
+        &self,
+        name: &TopicPartition,
+        partition: &PartitionImage,
+        target: &[i32],
+        may_change_factor: bool,
+    ) -> Result<PartitionImage, ApiError> {
         let target = self.checked_assignment(name.partition.get(), target, None)?;
+
         // Those that are still to come do not count: they may be in nobody's plan any more.
         let held = without(&partition.replicas, &partition.adding_replicas);
         if !may_change_factor && target.len() != held.len() {
             let message = format!("{name} has {} replicas, and would have {}", held.len(), target.len());
             return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
         }
-        let adding = without(&target, &held);
-        let removing = without(&partition.replicas, &target);
-        if adding.is_empty() && removing.is_empty() && target == partition.replicas && !partition.is_reassigning() {
-            return Ok(None);
-        }
-        if let Some(settled) = self.settled(&target, &partition.isr, &adding, &removing) {
-            self.settle(partition, &settled, &mut record);
-            self.note_eligible(topic, partition, &mut record, None);
-            return Ok(Some(record.into()));
-        }
-        let replicas = [&target[..], &removing].concat();
-        record.directories = Some(self.directories(partition, &replicas));
-        record.replicas = Some(ids(&replicas));
-        record.adding_replicas = Some(ids(&adding));
-        record.removing_replicas = Some(ids(&removing));
-        Ok(Some(record.into()))
+
+        let removing_replicas = without(&partition.replicas, &target);
+        let replicas = [&target[..], &removing_replicas].concat();
+        // What an earlier plan was adding must not begin to count for `min.insync.replicas`. 0.9.0 would wait for it to catch up.
+        let adding_replicas = without(if is_durable_by_default(&self.image) { &replicas } else { &target }, &held);
+        Ok(PartitionImage { replicas, adding_replicas, removing_replicas, ..partition.clone() })
     }
 
-    /// Ends a reassignment if these in-sync replicas allow it; whether they do.
+    /// Ends a reassignment if the ISR that its leader wants allows it; whether it does. `is_confirmed`: the leader reports that the
+    /// remaining replicas have synced every committed record, and that it has verified its log if it is the only one.
     pub(super) fn complete(
         &self,
         partition: &PartitionImage,
         isr: &[NodeId],
+        is_confirmed: bool,
         record: &mut PartitionChangeRecord,
     ) -> bool {
         if !partition.is_reassigning() {
             return false;
         }
-        let target = without(&partition.replicas, &partition.removing_replicas);
-        let Some(settled) = self.settled(&target, isr, &partition.adding_replicas, &partition.removing_replicas) else {
+
+        let after = PartitionImage { isr: isr.to_vec(), ..partition.clone() };
+        let is_verified = after.only_survivor().is_none_or(|survivor| is_confirmed && after.leader == Some(survivor));
+        // A replica that leaves the ISR now may still have the second copy.
+        let is_synced = is_confirmed || !(self.awaits_leader(partition) || self.awaits_leader(&after));
+        if !(self.has_live_target(&after) && is_verified && is_synced) {
             return false;
-        };
-        self.settle(partition, &settled, record);
+        }
+
+        self.settle(partition, &after, record);
         true
     }
 
-    /// Ends the reassignment whose only survivor has verified its log, if that is in sync.
+    /// The only survivor of a reassignment has verified its log.
     pub(super) fn keep_verified(
         &self,
         topic: &TopicImage,
@@ -143,33 +162,41 @@ impl Controller {
         partition: &PartitionImage,
         survivor: NodeId,
     ) -> Option<MetadataRecord> {
-        let settled = self.settled(&[survivor], &partition.isr, &[], &[])?;
+        if !self.has_live_target(partition) {
+            return None;
+        }
+
         let mut record = change_of(topic.id, index);
-        self.settle(partition, &settled, &mut record);
-        self.note_eligible(topic, partition, &mut record, None);
-        Some(record.into())
+        if !is_durable_by_default(&self.image) {
+            self.settle(partition, partition, &mut record);
+            self.note_eligible(topic, partition, &mut record, None);
+            return Some(record.into());
+        }
+
+        // As the leader it knows both that its log is intact and that it is synced, and ends the reassignment with one report.
+        record.leader = survivor.get();
+        (partition.leader != Some(survivor) && self.may_lead(survivor, partition)).then(|| record.into())
     }
 
-    /// The partition with the replicas of `target` alone, if that is safe: every new one is in sync (all of them, if the replication
-    /// factor goes down), and one of them can lead.
-    fn settled(&self, target: &[NodeId], isr: &[NodeId], adding: &[NodeId], removing: &[NodeId]) -> Option<Settled> {
-        let isr: Vec<NodeId> = isr.iter().copied().filter(|member| target.contains(member)).collect();
-        let lowers_factor = removing.len() > adding.len();
-        let required = if lowers_factor { target } else { adding };
-        let is_unverified = lowers_factor && (target.len(), adding.len()) == (1, 0);
-        let is_safe = required.iter().all(|replica| isr.contains(replica))
-            && isr.iter().any(|member| self.is_active(*member))
-            && !is_unverified;
-        is_safe.then(|| Settled { replicas: target.to_vec(), isr })
+    /// Whether the replicas that a reassignment waits for are in sync, and one of those that stay can lead.
+    fn has_live_target(&self, planned: &PartitionImage) -> bool {
+        planned.has_target_in_sync() && planned.isr_of_target().iter().any(|member| self.is_active(*member))
     }
 
-    fn settle(&self, partition: &PartitionImage, settled: &Settled, record: &mut PartitionChangeRecord) {
-        let Settled { replicas, isr } = settled;
-        record.directories = Some(self.directories(partition, replicas));
-        record.replicas = Some(ids(replicas));
-        record.isr = Some(ids(isr));
+    fn awaits_leader(&self, planned: &PartitionImage) -> bool {
+        is_durable_by_default(&self.image) && planned.removes_electable_replica()
+    }
+
+    /// Leaves the partition with the target replicas of `planned`.
+    fn settle(&self, partition: &PartitionImage, planned: &PartitionImage, record: &mut PartitionChangeRecord) {
+        let replicas: Vec<NodeId> = planned.target_replicas().collect();
+        let isr = planned.isr_of_target();
+        record.directories = Some(self.directories(partition, &replicas));
+        record.replicas = Some(ids(&replicas));
+        record.isr = Some(ids(&isr));
         record.adding_replicas = Some(Vec::new());
         record.removing_replicas = Some(Vec::new());
+
         if partition.leader.is_none_or(|leader| !replicas.contains(&leader)) {
             let mut in_order = replicas.iter().filter(|replica| isr.contains(replica));
             let next = in_order.find(|replica| self.may_lead(**replica, partition));
@@ -177,7 +204,7 @@ impl Controller {
             if next.is_some() || partition.leader.is_some() {
                 record.leader = next.map_or(NO_LEADER, |next| next.get());
             }
-        } else if let Some(leader) = partition.leader.filter(|_| !without(&partition.replicas, replicas).is_empty()) {
+        } else if let Some(leader) = partition.leader.filter(|_| !planned.removing_replicas.is_empty()) {
             // A new leader epoch, as in Kafka. A replica that is added again must not join the ISR by its earlier fetches.
             record.leader = leader.get();
         }
@@ -190,18 +217,18 @@ impl Controller {
     }
 }
 
-/// The partition as it was before its reassignment.
-fn taken_back(name: &TopicPartition, partition: &PartitionImage) -> Result<Settled, ApiError> {
+/// The partition while it returns to the replicas that it had before its reassignment.
+fn cancelled(name: &TopicPartition, partition: &PartitionImage) -> Result<PartitionImage, ApiError> {
     if !partition.is_reassigning() {
         return Err(ApiError::new(ErrorCode::NoReassignmentInProgress, format!("{name} is not being reassigned")));
     }
-    let replicas = without(&partition.replicas, &partition.adding_replicas);
-    let isr = without(&partition.isr, &partition.adding_replicas);
-    if isr.is_empty() {
+
+    let planned = PartitionImage { removing_replicas: partition.adding_replicas.clone(), ..partition.clone() };
+    if planned.isr_of_target().is_empty() {
         let message = format!("only new replicas of {name} are in sync: without them records would be lost");
         return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     }
-    Ok(Settled { replicas, isr })
+    Ok(planned)
 }
 
 fn without(nodes: &[NodeId], others: &[NodeId]) -> Vec<NodeId> {

@@ -8,7 +8,7 @@ use stream_types::ErrorCode;
 use super::create_topics::{Allowance, no_available_broker, schemas_have_one_partition};
 use super::placement::{Wanted, place};
 use super::{ApiError, Controller, Decision, RandomSource};
-use crate::config_def::min_insync_replicas;
+use crate::config_def::MinInsyncReplicas;
 use crate::image::{SCHEMAS_TOPIC, TopicImage, partition_record};
 use crate::record::MetadataRecord;
 
@@ -111,10 +111,12 @@ impl Controller {
         }
         allowance.take_partitions(added)?;
 
+        let replication_factor = topic.replication_factor();
         let new = Wanted {
             partition_count: added,
-            replication_factor: topic.replication_factor(),
-            min_insync_replicas: min_insync_replicas(&self.image, &self.config, name),
+            replication_factor,
+            min_insync_replicas: MinInsyncReplicas::of(&self.image, &self.config, name)
+                .for_replicas(replication_factor),
             may_exceed_limits: false,
         };
         let replicas = match &wanted.assignments {

@@ -18,7 +18,9 @@ use super::placement::{Wanted, place};
 use super::replica_limit::Room;
 use super::topic_name::{can_collide, check_topic_name, metric_name};
 use super::{ApiError, Controller, Decision, RandomSource, dead_letters};
-use crate::config_def::{check_topic_change, check_topic_relations, min_insync_replicas_of, normalize, topic_key};
+use crate::config_def::{
+    MinInsyncReplicas, check_topic_change, check_topic_relations, default_replication_factor, normalize, topic_key,
+};
 use crate::image::{ConfigResourceType, MetadataImage, PartitionImage, SCHEMAS_TOPIC, partition_record};
 use crate::record::MetadataRecord;
 
@@ -215,10 +217,11 @@ impl Controller {
             return Err(schemas_have_one_partition());
         }
 
+        let min_insync_replicas = MinInsyncReplicas::of_values(&self.image, &self.config, configs);
         let wanted = |partition_count, replication_factor| Wanted {
             partition_count,
             replication_factor,
-            min_insync_replicas: min_insync_replicas_of(&self.image, &self.config, configs),
+            min_insync_replicas: min_insync_replicas.for_replicas(replication_factor),
             may_exceed_limits: topic.may_exceed_limits,
         };
 
@@ -258,7 +261,7 @@ impl Controller {
 
     fn replication_factor(&self, topic: &NewTopic) -> Result<usize, ApiError> {
         let factor = match topic.replication_factor {
-            -1 => self.config.effective_number(&self.image, "default.replication.factor").unwrap_or(1),
+            -1 => default_replication_factor(&self.image, &self.config),
             factor => factor.into(),
         };
 

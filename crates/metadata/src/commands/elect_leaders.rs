@@ -113,11 +113,15 @@ impl Controller {
             let message = format!("the preferred replica of {}-{index} is not in sync or not available", topic.name);
             return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
         };
-        if self.candidates.obstructed.contains(&(preferred, topic.id, index)) {
+
+        let is_slow = |replica| self.candidates.slow.contains(&(replica, topic.id, index));
+        let is_slower = is_slow(preferred) && partition.leader.is_some_and(|leader| !is_slow(leader));
+        if is_slower || self.candidates.obstructed.contains(&(preferred, topic.id, index)) {
             let message =
-                format!("the preferred replica of {}-{index} is unreachable, or cannot read its log", topic.name);
+                format!("the preferred replica of {}-{index} is unreachable, slow, or cannot read its log", topic.name);
             return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
         }
+
         let mut record = change_of(topic.id, index);
         record.leader = preferred.get();
         Ok(record.into())

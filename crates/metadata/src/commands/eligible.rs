@@ -8,10 +8,24 @@ use stream_types::NodeId;
 
 use super::Controller;
 use super::leadership::change_of;
-use crate::config_def::min_insync_replicas;
+use crate::config_def::MinInsyncReplicas;
 use crate::image::{PartitionImage, TopicImage};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::PartitionChangeRecord;
+
+/// A partition's replicas after a change.
+#[derive(Clone, Copy)]
+pub(super) struct Members<'a> {
+    replicas: &'a [NodeId],
+    adding: &'a [NodeId],
+    isr: &'a [NodeId],
+}
+
+impl Members<'_> {
+    pub(super) fn of(partition: &PartitionImage) -> Members<'_> {
+        Members { replicas: &partition.replicas, adding: &partition.adding_replicas, isr: &partition.isr }
+    }
+}
 
 impl Controller {
     /// Adds to a change who is eligible after it. `lost` is the replica that may lack records now.
@@ -27,43 +41,46 @@ impl Controller {
         };
         let isr = after(&record.isr, &partition.isr);
         let replicas = after(&record.replicas, &partition.replicas);
-        let mut eligible = self.eligible_after(topic, partition, &replicas, &isr);
+        let adding = after(&record.adding_replicas, &partition.adding_replicas);
+        let members = Members { replicas: &replicas, adding: &adding, isr: &isr };
+
+        let mut eligible = self.eligible_after(topic, partition, members);
         let demoted = lost.filter(|lost| eligible.contains(lost));
         eligible.retain(|replica| Some(*replica) != lost);
         if eligible != partition.eligible_leader_replicas {
             record.eligible_leader_replicas = Some(eligible.iter().map(|replica| replica.get()).collect());
         }
-        let mut last_known = self.outside_stalled_isr(topic, partition, &replicas, &isr);
+
+        let mut last_known = self.outside_stalled_isr(topic, partition, members);
         last_known.retain(|replica| partition.last_known_elr.contains(replica) || Some(*replica) == demoted);
         if last_known != partition.last_known_elr {
             record.last_known_elr = Some(last_known.iter().map(|replica| replica.get()).collect());
         }
     }
 
-    /// The ELR of a partition once it has these replicas and this ISR.
+    /// The ELR of a partition once it has these members.
     pub(super) fn eligible_after(
         &self,
         topic: &TopicImage,
         partition: &PartitionImage,
-        replicas: &[NodeId],
-        isr: &[NodeId],
+        members: Members<'_>,
     ) -> Vec<NodeId> {
-        let mut eligible = self.outside_stalled_isr(topic, partition, replicas, isr);
+        let mut eligible = self.outside_stalled_isr(topic, partition, members);
         eligible.retain(|replica| partition.has_all(*replica));
         eligible
     }
 
-    /// The replicas outside `isr`, if that is too small to commit records.
+    /// The replicas outside the ISR, if that is too small to commit records.
     fn outside_stalled_isr(
         &self,
         topic: &TopicImage,
         partition: &PartitionImage,
-        replicas: &[NodeId],
-        isr: &[NodeId],
+        Members { replicas, adding, isr }: Members<'_>,
     ) -> Vec<NodeId> {
         let outside: Vec<NodeId> = replicas.iter().copied().filter(|replica| !isr.contains(replica)).collect();
         let counted = replicas.len() - topic.unproven_replicas(partition, &outside);
-        let needed = min_insync_replicas(&self.image, &self.config, &topic.name).min(counted);
+        let min_insync_replicas = MinInsyncReplicas::of(&self.image, &self.config, &topic.name);
+        let needed = min_insync_replicas.for_replicas(replicas.len().saturating_sub(adding.len())).min(counted);
         if isr.len() < needed { outside } else { Vec::new() }
     }
 

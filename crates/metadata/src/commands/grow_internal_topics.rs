@@ -13,7 +13,7 @@ use super::drained_brokers::undrained_brokers;
 use super::placement::Cost;
 use super::replica_limit::Room;
 use super::{Controller, Decision};
-use crate::config_def::min_insync_replicas;
+use crate::config_def::MinInsyncReplicas;
 use crate::image::{BrokerRegistration, MetadataImage, PartitionImage, SCHEMAS_TOPIC, TopicImage, grows_with_cluster};
 
 /// How many replicas `_schemas` has where there are enough brokers.
@@ -154,7 +154,7 @@ impl Controller {
         let mut records = Vec::new();
         for topic in own_topics(&self.image) {
             let count = command.target(topic, live_count);
-            let min_isr = min_insync_replicas(&self.image, &self.config, &topic.name);
+            let min_isr = MinInsyncReplicas::of(&self.image, &self.config, &topic.name).for_replicas(count);
             let growth = Growth { image: &self.image, brokers: &brokers, count, min_isr };
             let mut load = Load::default();
             let (short, others): (Vec<_>, Vec<_>) =

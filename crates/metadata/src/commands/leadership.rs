@@ -12,6 +12,16 @@ pub(super) const NO_LEADER: i32 = -1;
 /// It leads as any other.
 pub(super) const RECOVERED: i8 = 0;
 
+/// A broker that leaves a partition's ISR.
+#[derive(Clone, Copy)]
+pub(super) struct Departure {
+    pub(super) broker: NodeId,
+    /// Whether it still has its records.
+    pub(super) keeps: bool,
+    /// The replica that it wants as the next leader.
+    pub(super) successor: Option<NodeId>,
+}
+
 impl Controller {
     /// Every partition of every topic.
     pub(super) fn partitions(&self) -> impl Iterator<Item = (&TopicImage, PartitionIndex, &PartitionImage)> {
@@ -76,6 +86,17 @@ impl Controller {
         partition: &PartitionImage,
         record: &mut PartitionChangeRecord,
     ) -> bool {
+        self.depart(Departure { broker, keeps, successor: None }, topic, partition, record)
+    }
+
+    /// As [`Controller::step_down`], and prefers the successor if that has every committed record.
+    pub(super) fn depart(
+        &self,
+        Departure { broker, keeps, successor }: Departure,
+        topic: &TopicImage,
+        partition: &PartitionImage,
+        record: &mut PartitionChangeRecord,
+    ) -> bool {
         let led = partition.leader == Some(broker);
         if !partition.has_all(broker) && !led {
             return false;
@@ -91,7 +112,8 @@ impl Controller {
         let (mut isr, rest) = (others(true), others(false));
         if led {
             let live = |from: &[NodeId]| from.iter().copied().find(|replica| self.may_lead(*replica, partition));
-            match live(&isr).or_else(|| live(&rest)) {
+            let named = successor.filter(|successor| rest.contains(successor));
+            match live(named.as_slice()).or_else(|| live(&isr)).or_else(|| live(&rest)) {
                 Some(next) => {
                     record.leader = next.get();
                     if !isr.contains(&next) {

@@ -15,13 +15,15 @@ use serde::{Deserialize, Serialize};
 use stream_types::recovery::{AcceptedLoss, Election, LogPosition, RestorePoint};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, PartitionIndex, Uuid};
 
+use super::eligible::Members;
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::restarted_replicas::await_sole_replica;
 use super::{Controller, Decision};
 use crate::config_def::effective_topic_config;
 use crate::image::{
-    BrokerRegistration, DiskState, LeaderRecoveryState, PartitionImage, RecordLoss, TopicImage, partition_record,
+    BrokerRegistration, DiskState, LeaderRecoveryState, PartitionImage, RecordLoss, ReplicaEvidence, TopicImage,
+    partition_record,
 };
 use crate::record::MetadataRecord;
 use crate::recovery::{Comparison, compare_logs};
@@ -55,6 +57,9 @@ pub struct LogReport {
     /// Whether the log is not readable because its files are damaged, so that waiting for it is of no use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_damaged: bool,
+    /// Whether the log is readable, but has damaged records. It may then have lost some that it had synced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_damage: bool,
     /// Whether the operator has given up the disk of this sole replica.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_lost: bool,
@@ -74,6 +79,7 @@ impl LogReport {
             position: None,
             offline: Vec::new(),
             is_damaged: false,
+            has_damage: false,
             is_lost: true,
             restore_point: None,
         }
@@ -177,7 +183,7 @@ impl Controller {
                 report.offline.contains(&replica) && self.image.offline_replicas(partition).any(|id| id == replica);
             recovery.update(replica, |evidence| {
                 // The leader has outlived this replica's crash, so the replica no longer shows where the log ended.
-                evidence.disk = evidence.disk.min(DiskState::Unverified);
+                evidence.end_witness();
                 evidence.bound = evidence.bound.or(report.position.filter(|_| is_offline));
             });
         }
@@ -196,6 +202,9 @@ impl Controller {
         reported
             .recovery
             .update(replica, |evidence| (evidence.has_reported, evidence.position) = (true, report.position));
+        if report.has_damage {
+            reported.recovery.update(replica, ReplicaEvidence::end_witness);
+        }
         if report.is_damaged && compare_logs(&self.image, &reported).has_survivor {
             reported.recovery.update(replica, |evidence| evidence.disk = DiskState::Stale);
         }
@@ -239,7 +248,7 @@ impl Controller {
         if comparison.awaited.is_empty() && comparison.has_survivor {
             // A log from before a loss may bring back committed records that the ELR lacks.
             if partition.recovery.loss.is_none_or(|loss| loss.leader_epoch <= position.last_epoch) {
-                after.eligible_leader_replicas = self.eligible_after(topic, partition, &after.replicas, &after.isr);
+                after.eligible_leader_replicas = self.eligible_after(topic, partition, Members::of(&after));
             }
         } else {
             after.leader_recovery_state = LeaderRecoveryState::Recovering;

@@ -105,7 +105,7 @@ impl Controller {
         // It is only known to have more than the leader. As after any comparison, the others set aside what it lacks.
         (change.leader, change.isr) = (follower.get(), Some(vec![follower.get()]));
         (change.eligible_leader_replicas, change.last_known_elr) = (Some(Vec::new()), Some(Vec::new()));
-        let mut recovery = partition.recovery.clone();
+        let mut recovery = partition.recovery.without_witnesses().unwrap_or_else(|| partition.recovery.clone());
         let log_start = recovery.election.map_or(Offset::ZERO, |earlier| earlier.log_start);
         recovery.election = Some(Election { leader_epoch: next_epoch(partition), log_start });
         vec![recovery.to_record(topic.id, index).into(), change.into()]

@@ -4,6 +4,7 @@ use stream_types::{NodeId, PartitionIndex, Uuid};
 
 use super::leadership::{NO_LEADER, change_of};
 use super::{Controller, RegisterBroker};
+use crate::features::is_durable_by_default;
 use crate::image::{DiskState, PartitionImage, TopicImage, holds};
 use crate::record::MetadataRecord;
 use crate::recovery::{directory_claim, disk_state};
@@ -86,7 +87,11 @@ impl Controller {
             return Restarted { disk, has_log: false };
         };
         let disk = disk_state(directory, self.image.broker(command.broker_id).map(|previous| &**previous));
-        Restarted { disk: if has_directory { disk } else { disk.min(DiskState::Unverified) }, has_log: has_directory }
+
+        // Restored metadata may have a lower level than the disk's last process had, and 0.9.0 cannot read that state.
+        let is_too_new = disk == DiskState::Synced && !is_durable_by_default(&self.image);
+        let disk = if has_directory && !is_too_new { disk } else { disk.min(DiskState::Unverified) };
+        Restarted { disk, has_log: has_directory }
     }
 
     /// Whether the replica keeps its place in the ISR or the ELR.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use stream_types::{LeaderEpoch, NodeId, PartitionIndex, Uuid};
 
-use super::leadership::change_of;
+use super::leadership::{Departure, change_of};
 use super::register_broker::BrokerReply;
 use super::{Controller, Decision};
 use crate::record::MetadataRecord;
@@ -24,6 +24,9 @@ pub struct StepAside {
     /// Set if its replicas are intact, and it only cannot lead them. `partitions` then replaces its last such report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unserved: Option<Unserved>,
+    /// A replica that the broker knows to be intact. It leads next, if it may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<NodeId>,
 }
 
 /// Why a broker should not lead some partitions.
@@ -36,7 +39,7 @@ pub struct Unserved {
 }
 
 /// What keeps a leader from serving.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Obstacle {
     /// No other replica of these partitions fetches from the broker.
     NoFetches,
@@ -44,6 +47,8 @@ pub enum Obstacle {
     Unreachable,
     /// Reads of these logs keep failing.
     FailingReads,
+    /// The syncs of their log directory stay seconds behind. Only from `hanzo.version` 7.
+    SlowSyncs,
 }
 
 /// What only the active controller knows about possible leaders. It is not in the metadata log.
@@ -51,8 +56,10 @@ pub enum Obstacle {
 pub struct Candidates {
     /// The brokers that may take over from a leader that is alive.
     pub responsive: BTreeSet<NodeId>,
-    /// The replicas that report an [`Obstacle`].
+    /// The replicas that report an [`Obstacle`] other than slow syncs.
     pub obstructed: BTreeSet<(NodeId, Uuid, PartitionIndex)>,
+    /// Those with slow syncs. They are still better than a leader that cannot serve.
+    pub slow: BTreeSet<(NodeId, Uuid, PartitionIndex)>,
 }
 
 impl Controller {
@@ -89,7 +96,8 @@ impl Controller {
                 continue;
             }
             let mut record = change_of(*topic_id, *index);
-            let mut is_changed = self.step_down(before.id, command.has_records, topic, partition, &mut record);
+            let departure = Departure { broker: before.id, keeps: command.has_records, successor: command.successor };
+            let mut is_changed = self.depart(departure, topic, partition, &mut record);
             if let Some(leader) = partition.leader.filter(|leader| *leader != before.id)
                 && !command.has_records
             {
@@ -113,18 +121,23 @@ impl Controller {
     ) -> Option<MetadataRecord> {
         let topic = self.image.topics().by_id(topic_id)?;
         let partition = topic.partition(index).filter(|led| led.leader == Some(leader) && led.leader_epoch == epoch)?;
-        let mut successors = partition.replicas.iter().copied().filter(|replica| {
+
+        let is_slow = |replica: &NodeId| self.candidates.slow.contains(&(*replica, topic_id, index));
+        let is_better = |replica: &NodeId| {
             *replica != leader
                 && partition.isr.contains(replica)
                 && self.may_lead(*replica, partition)
                 && self.candidates.responsive.contains(replica)
                 && !self.candidates.obstructed.contains(&(*replica, topic_id, index))
-        });
+                && !(obstacle == Obstacle::SlowSyncs && is_slow(replica))
+        };
+        let successors: Vec<NodeId> = partition.replicas.iter().copied().filter(is_better).collect();
         let mut record = change_of(topic_id, index);
-        record.leader = successors.next()?.get();
+        record.leader = successors.iter().copied().min_by_key(is_slow)?.get();
+
         // A leader that two followers cannot reach may not reach them either, and would hold up their commits. With one follower the
         // fault may be on either side, so both stay electable.
-        if obstacle != Obstacle::FailingReads && successors.next().is_some() {
+        if matches!(obstacle, Obstacle::NoFetches | Obstacle::Unreachable) && successors.len() > 1 {
             record.isr = Some(partition.isr.iter().filter(|node| **node != leader).map(|node| node.get()).collect());
             self.note_eligible(topic, partition, &mut record, None);
         }

@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::canonical::canonical;
 use super::effective::topic_value;
 use super::key::{ConfigKey, ConfigSource, ConfigType, Scope};
+use super::replication::{
+    FACTOR_KEY, MIN_ISR_KEY, default_replication_factor, unset_min_insync_replicas, unset_replication_factor,
+};
 use super::resolve::{Found, OWN, StaticConfig, broker_synonyms, layers};
 use super::{broker_keys, client_metrics_keys, group_keys, topic_keys};
 use crate::image::{ConfigResource, ConfigResourceType, MetadataImage};
@@ -51,18 +54,19 @@ pub struct ConfigSynonym {
     pub source: ConfigSource,
 }
 
-/// Every key of a topic.
+/// Every key of a topic. If its partitions differ, the default `min.insync.replicas` is the one that holds for all.
 pub fn describe_topic(image: &MetadataImage, config: &StaticConfig, topic: &str) -> Vec<ConfigEntry> {
     let none = BTreeMap::new();
     let own = image.configs().get(&ConfigResource::topic(topic)).map_or(&none, |own| own);
-    describe_topic_values(image, config, own)
+    describe_topic_values(image, config, own, image.topic(topic).and_then(|topic| topic.lowest_replication_factor()))
 }
 
-/// Every key of a topic that has these values of its own.
+/// Every key of a topic that has these values of its own, and this replication factor or the default one.
 pub fn describe_topic_values(
     image: &MetadataImage,
     config: &StaticConfig,
     own: &BTreeMap<String, String>,
+    replication_factor: Option<usize>,
 ) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
     for key in topic_keys() {
@@ -78,7 +82,32 @@ pub fn describe_topic_values(
         let value = topic_value(image, config, own, key);
         entries.push(entry(key, key.name, value.map(|value| canonical(key, &value)), false, synonyms));
     }
+    apply_replication_defaults(image, config, replication_factor, &mut entries);
     entries
+}
+
+/// Replaces the table's defaults by those that follow the number of brokers and replicas.
+fn apply_replication_defaults(
+    image: &MetadataImage,
+    config: &StaticConfig,
+    replication_factor: Option<usize>,
+    entries: &mut [ConfigEntry],
+) {
+    let default_factor = || usize::try_from(default_replication_factor(image, config)).unwrap_or(1);
+    for entry in entries {
+        let default = match entry.name.as_str() {
+            FACTOR_KEY => unset_replication_factor(image),
+            MIN_ISR_KEY => unset_min_insync_replicas(image, replication_factor.unwrap_or_else(default_factor)),
+            _ => continue,
+        };
+
+        if entry.source == ConfigSource::Default {
+            entry.value = Some(default.to_string());
+        }
+        for synonym in entry.synonyms.iter_mut().filter(|synonym| synonym.source == ConfigSource::Default) {
+            synonym.value = Some(default.to_string());
+        }
+    }
 }
 
 /// Every key of the broker whose configuration this is that the broker knows or was given. Kafka's
@@ -100,6 +129,7 @@ pub fn describe_broker(image: &MetadataImage, config: &StaticConfig) -> Vec<Conf
         let key = &ConfigKey { kind: if key.name == SUPER_USERS { ConfigType::Password } else { key.kind }, ..*key };
         entries.push(entry(key, key.name, value, key.live_scope() == Scope::ReadOnly, found_synonyms(key, found)));
     }
+    apply_replication_defaults(image, config, None, &mut entries);
     describe_unlisted(image, config, &mut entries);
     entries
 }

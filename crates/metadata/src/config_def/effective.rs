@@ -43,7 +43,7 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// Every key of a topic with its effective value. Times are milliseconds; -1 and `i64::MAX` mean no
+/// Every key of a topic with its effective value, but for [`MinInsyncReplicas`](super::MinInsyncReplicas). Times are milliseconds; -1 and `i64::MAX` mean no
 /// limit where Kafka says so.
 #[derive(Clone, PartialEq, Debug)]
 #[allow(missing_docs)]
@@ -66,7 +66,6 @@ pub struct TopicConfig {
     pub message_timestamp_type: TimestampType,
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag_ms: i64,
-    pub min_insync_replicas: i32,
     pub preallocate: bool,
     pub retention_bytes: i64,
     pub retention_ms: i64,
@@ -127,7 +126,6 @@ pub fn effective_topic_config(image: &MetadataImage, config: &StaticConfig, topi
         },
         min_cleanable_dirty_ratio: values.text("min.cleanable.dirty.ratio").parse().unwrap_or(0.5),
         min_compaction_lag_ms: values.long("min.compaction.lag.ms"),
-        min_insync_replicas: values.int("min.insync.replicas"),
         preallocate: values.bool("preallocate"),
         retention_bytes: retention(values.long("retention.bytes")),
         retention_ms: retention(values.long("retention.ms")),
@@ -138,22 +136,6 @@ pub fn effective_topic_config(image: &MetadataImage, config: &StaticConfig, topi
         tiering,
         unclean_leader_election_enable: values.bool("unclean.leader.election.enable"),
     }
-}
-
-/// `min.insync.replicas` of a topic.
-pub fn min_insync_replicas(image: &MetadataImage, config: &StaticConfig, topic: &str) -> usize {
-    let none = BTreeMap::new();
-    let own = image.configs().get(&ConfigResource::topic(topic)).map_or(&none, |own| own);
-    min_insync_replicas_of(image, config, own)
-}
-
-/// `min.insync.replicas` of a topic that has these values of its own.
-pub(crate) fn min_insync_replicas_of(
-    image: &MetadataImage,
-    config: &StaticConfig,
-    own: &BTreeMap<String, String>,
-) -> usize {
-    usize::try_from(Values { image, config, own }.int("min.insync.replicas")).unwrap_or(1)
 }
 
 pub(super) struct Values<'a> {

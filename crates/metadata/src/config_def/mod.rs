@@ -19,6 +19,7 @@ mod effective;
 mod group;
 mod key;
 mod nearest;
+mod replication;
 mod resolve;
 mod spelling;
 mod streams;
@@ -39,12 +40,12 @@ pub use describe::{
     ConfigEntry, ConfigSynonym, describe_broker, describe_client_metrics, describe_default_broker, describe_group,
     describe_topic, describe_topic_values,
 };
-pub(crate) use effective::min_insync_replicas_of;
-pub use effective::{
-    CleanupPolicy, CompressionType, TimestampType, TopicConfig, effective_topic_config, min_insync_replicas,
-};
+pub use effective::{CleanupPolicy, CompressionType, TimestampType, TopicConfig, effective_topic_config};
 pub use key::{Check, ConfigKey, ConfigSource, ConfigType, Importance, Scope};
 pub use nearest::{nearest_key, nearest_name};
+pub use replication::{
+    MinInsyncReplicas, default_min_insync_replicas, default_replication_factor, unset_min_insync_replicas,
+};
 pub use resolve::StaticConfig;
 pub use spelling::normalize;
 pub use tiering::TieringConfig;

@@ -187,7 +187,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .synonyms(&[same("min.insync.replicas")])
         .honoured()
         .doc("How many replicas must be in sync for a produce request with acks=all to be accepted.")
-        .note("Never more than the partition has."),
+        .note("Never more than the partition has. Unless the broker sets it, 2 for a partition with three or more replicas."),
     boolean("preallocate", "false")
         .synonyms(&[same("log.preallocate")])
         .doc("Whether segment files are preallocated.")

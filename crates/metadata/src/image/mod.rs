@@ -16,6 +16,7 @@ mod configs;
 mod history;
 mod mirror;
 mod mirror_records;
+mod reassignment;
 mod recovery;
 mod replay;
 mod security;

@@ -49,14 +49,39 @@ pub struct ReplicaEvidence {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum DiskState {
     /// The log is gone, or comes from a backup.
-    Stale = -1,
+    Stale,
     /// The log may lack its latest records.
     #[default]
-    Unverified = 0,
+    Unverified,
+    /// The log has what it had synced under `auto`, unless the disk is a snapshot of the running broker. Of two such members of an
+    /// ISR, one has every committed record.
+    Synced,
     /// The log lost nothing, unless the disk is a snapshot of the running broker.
-    Intact = 1,
+    Intact,
     /// The log is as the broker's previous process closed it.
-    Current = 2,
+    Current,
+}
+
+impl DiskState {
+    const STORED: [(DiskState, i8); 5] = [
+        (DiskState::Stale, -1),
+        (DiskState::Unverified, 0),
+        (DiskState::Intact, 1),
+        (DiskState::Current, 2),
+        // From `hanzo.version` 7.
+        (DiskState::Synced, 3),
+    ];
+
+    fn to_stored(self) -> i8 {
+        let found = DiskState::STORED.into_iter().find(|(state, _)| *state == self);
+        found.expect("every state is listed").1
+    }
+
+    fn from_stored(stored: i8) -> Result<DiskState, MetadataError> {
+        let found = DiskState::STORED.into_iter().find(|(_, number)| *number == stored);
+        let error = MetadataError::BadField { record: "PartitionRecovery", field: "disk_state", value: stored.into() };
+        found.map(|(state, _)| state).ok_or(error)
+    }
 }
 
 /// An election of a replica that may lack committed records.
@@ -85,6 +110,16 @@ impl RecordLoss {
 }
 
 impl ReplicaEvidence {
+    /// Whether an election may rely on this log to show where the committed records ended.
+    pub fn is_witness(self) -> bool {
+        self.disk >= DiskState::Synced
+    }
+
+    /// The log may lack committed records, by more than its disk's state says.
+    pub(crate) fn end_witness(&mut self) {
+        self.disk = self.disk.min(DiskState::Unverified);
+    }
+
     /// An earlier loss may not have reached the replica yet, so the lower offset counts.
     pub(crate) fn accept_loss(&mut self, loss: AcceptedLoss) {
         let offset = self.accepted_loss.map_or(loss.offset, |earlier| earlier.offset.min(loss.offset));
@@ -108,6 +143,15 @@ impl PartitionRecovery {
         }
     }
 
+    /// This state without witnesses, if it has any. A replica that joins the ISR may lack what was committed since they left.
+    pub(crate) fn without_witnesses(&self) -> Option<PartitionRecovery> {
+        let mut recovery = self.clone();
+        for replica in self.replicas.keys() {
+            recovery.update(*replica, ReplicaEvidence::end_witness);
+        }
+        (recovery != *self).then_some(recovery)
+    }
+
     /// Adds the offsets that the log start is about to pass. If they follow an earlier loss, nothing was deleted in between.
     pub(crate) fn lose_beginning(&mut self, offsets: Range<Offset>) {
         let earlier = self.lost_beginning.take().filter(|earlier| offsets.start <= earlier.end);
@@ -123,7 +167,7 @@ impl PartitionRecovery {
     pub(crate) fn to_record(&self, topic_id: Uuid, index: PartitionIndex) -> PartitionRecoveryRecord {
         let replicas = self.replicas.iter().map(|(replica, evidence)| RecoveryReplica {
             broker_id: replica.get(),
-            disk_state: evidence.disk as i8,
+            disk_state: evidence.disk.to_stored(),
             bound_epoch: evidence.bound.map_or(-1, |bound| bound.last_epoch.get()),
             bound_offset: evidence.bound.map_or(-1, |bound| bound.end_offset.get()),
             has_reported: evidence.has_reported,
@@ -161,17 +205,8 @@ impl PartitionRecovery {
         };
         let mut recovery = PartitionRecovery::default();
         for replica in &record.replicas {
-            let disk = match i64::from(replica.disk_state) {
-                -1 => DiskState::Stale,
-                0 => DiskState::Unverified,
-                1 => DiskState::Intact,
-                2 => DiskState::Current,
-                value => {
-                    return Err(MetadataError::BadField { record: "PartitionRecovery", field: "disk_state", value });
-                }
-            };
             let stored = ReplicaEvidence {
-                disk,
+                disk: DiskState::from_stored(replica.disk_state)?,
                 bound: position(replica.bound_epoch, 0, replica.bound_offset, -1),
                 has_reported: replica.has_reported,
                 position: position(
@@ -228,12 +263,6 @@ impl PartitionImage {
     /// Whether the controller relies on the high watermark standing still, because the ISR is below `min.insync.replicas`.
     pub fn blocks_commits(&self) -> bool {
         !self.eligible_leader_replicas.is_empty() || !self.last_known_elr.is_empty()
-    }
-
-    /// The one replica that a reassignment keeps, if it adds none.
-    pub fn only_survivor(&self) -> Option<NodeId> {
-        let mut kept = self.replicas.iter().copied().filter(|replica| !self.removing_replicas.contains(replica));
-        kept.next().filter(|_| kept.next().is_none() && self.is_reassigning() && self.adding_replicas.is_empty())
     }
 
     /// Whether this is the only replica, and has lost its disk: it leads once it has reported its log.

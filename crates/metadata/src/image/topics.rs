@@ -136,6 +136,11 @@ impl TopicImage {
         self.partitions.values().next().map_or(0, |partition| partition.replicas.len())
     }
 
+    /// The fewest replicas that a partition has, without those that are being added.
+    pub fn lowest_replication_factor(&self) -> Option<usize> {
+        self.partitions.values().map(|partition| partition.replication_factor()).min()
+    }
+
     /// Whether it belongs to Kafka itself: `__consumer_offsets`, `__transaction_state`,
     /// `__share_group_state`.
     pub fn is_internal(&self) -> bool {

@@ -2,16 +2,20 @@
 //!
 //! A running broker always reports first. A replica that is offline, or cannot read its log, is awaited unless:
 //! - the best log reaches its report or its bound;
-//! - two former ISR members are back with intact disks, and nothing was committed without one of them. A single one is not enough,
-//!   because a snapshot of a running broker looks intact too;
+//! - two *witnesses* are back, and one of them has every committed record. A single one is not enough: it may be the
+//!   one that had not synced them, and a snapshot of a running broker looks intact too;
 //! - its broker was unregistered or has reported it as damaged, and a member of the last ISR is back with its own disk.
 //!
-//! A *survivor* is a member of the last ISR whose disk is not known to be empty or a backup.
+//! A *survivor* is a member of the last ISR whose disk is not known to be empty or a backup. A *witness* has left the ISR by a restart,
+//! with at least what it had synced, and neither has the leader outlived that nor has a replica joined since.
 
 use stream_types::recovery::LogPosition;
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
 use crate::image::{DiskState, MetadataImage, PartitionImage};
+
+/// With up to so many replicas, at most two stay in the ISR when one leaves. Those sync whatever they commit without it.
+const REPLICAS_MAX_FOR_ANY_WITNESS: usize = 3;
 
 /// The state of an election by log comparison.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -32,7 +36,7 @@ pub struct Comparison {
 pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Comparison {
     let mut comparison = Comparison::default();
     let mut unavailable = Vec::new();
-    let (mut intact_count, mut has_intact_survivor) = (0, false);
+    let mut witnesses = Vec::new();
     let is_active = |replica| image.broker(replica).is_some_and(|broker| broker.is_active());
     let can_lead = |replica| is_active(replica) && image.offline_replicas(partition).all(|offline| offline != replica);
     let is_superseded =
@@ -54,16 +58,17 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
             unavailable.push((replica, evidence));
             continue;
         };
-        if evidence.disk >= DiskState::Intact {
-            intact_count += 1;
-            has_intact_survivor |= is_survivor(partition, replica);
+        if evidence.is_witness() {
+            witnesses.push(replica);
         }
         if !is_superseded(replica) && comparison.best.is_none_or(|(_, best)| is_better(position, best)) {
             comparison.best = Some((replica, position));
         }
     }
-    let is_corroborated = intact_count >= 2 && has_intact_survivor;
+
     let best = comparison.best;
+    let is_corroborated =
+        has_complete_log(partition, &witnesses) && !best.is_some_and(|best| may_be_abandoned(partition, best));
     let is_reached = |position: LogPosition| best.is_some_and(|(_, best)| covers(best, position));
     for (replica, evidence) in unavailable {
         let is_damaged = is_active(replica) && evidence.position.is_none() && evidence.disk == DiskState::Stale;
@@ -79,6 +84,30 @@ pub fn compare_logs(image: &MetadataImage, partition: &PartitionImage) -> Compar
         }
     }
     comparison
+}
+
+/// Whether one of these witnesses has every committed record.
+fn has_complete_log(partition: &PartitionImage, witnesses: &[NodeId]) -> bool {
+    let survivors: Vec<NodeId> = witnesses.iter().copied().filter(|id| is_survivor(partition, *id)).collect();
+    if witnesses.len() < 2 || survivors.is_empty() {
+        return false;
+    }
+
+    // An intact survivor is complete by itself. Otherwise at most one of two lacks a record, if both were in the ISR that committed it.
+    survivors.iter().any(|id| partition.recovery.of(*id).disk >= DiskState::Intact)
+        || survivors.len() >= 2
+        || partition.replicas.len() <= REPLICAS_MAX_FOR_ANY_WITNESS
+}
+
+/// Whether the best log may rank first only by records that later leaders have abandoned. One log that diverges from it is no proof
+/// of that, but an absent replica may have the second.
+fn may_be_abandoned(partition: &PartitionImage, (leader, best): (NodeId, LogPosition)) -> bool {
+    let contradicts = |id: &NodeId| {
+        let evidence = partition.recovery.of(*id);
+        (evidence.is_witness() || is_survivor(partition, *id))
+            && evidence.position.is_some_and(|position| diverges(position, best))
+    };
+    !is_survivor(partition, leader) && partition.replicas.iter().any(contradicts)
 }
 
 fn is_survivor(partition: &PartitionImage, replica: NodeId) -> bool {
@@ -100,7 +129,7 @@ fn supersedes(partition: &PartitionImage, replica: NodeId, other: NodeId) -> boo
     // One diverging log proves nothing: it may be a snapshot with an abandoned tail of its own.
     let is_witness = |id: &&NodeId| {
         let evidence = recovery.of(**id);
-        evidence.disk >= DiskState::Intact && evidence.position.is_some_and(|position| diverges(position, tail))
+        evidence.is_witness() && evidence.position.is_some_and(|position| diverges(position, tail))
     };
     let is_corroborated = is_survivor(partition, replica) && partition.replicas.iter().filter(is_witness).count() >= 2;
     let is_bounded =

@@ -29,8 +29,9 @@ pub(crate) fn disk_state(directory: &DirectoryClaim, previous: Option<&BrokerReg
     match (directory.shutdown, directory.is_copy) {
         (Shutdown::Clean, false) => DiskState::Current,
         (Shutdown::Lossless, false) => DiskState::Intact,
+        (Shutdown::Synced, false) => DiskState::Synced,
         // The epoch of a clean copy also matches when the metadata comes from the same backup.
         (Shutdown::Clean, true) | (Shutdown::Lossy, false) => DiskState::Unverified,
-        (Shutdown::Lossless | Shutdown::Lossy, true) => DiskState::Stale,
+        (Shutdown::Lossless | Shutdown::Synced | Shutdown::Lossy, true) => DiskState::Stale,
     }
 }

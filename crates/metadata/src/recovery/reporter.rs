@@ -10,7 +10,7 @@ use stream_types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use crate::Command;
 use crate::commands::{LogReport, ReportLogs};
-use crate::image::{DiskState, MetadataImage, PartitionImage, RecordLoss, TopicImage};
+use crate::image::{MetadataImage, PartitionImage, RecordLoss, TopicImage};
 
 /// Follows the metadata on one broker.
 #[derive(Debug)]
@@ -122,7 +122,7 @@ impl LogReporter {
         if partition.leader == Some(self.node) && partition.isr.len() < partition.replicas.len() {
             let needs_bound = |id: &NodeId| !partition.isr.contains(id) && partition.recovery.of(*id).bound.is_none();
             offline.extend(self.image.offline_replicas(partition).filter(needs_bound));
-            has_witness = partition.replicas.iter().any(|id| partition.recovery.of(*id).disk >= DiskState::Intact);
+            has_witness = partition.replicas.iter().any(|id| partition.recovery.of(*id).is_witness());
         }
         // As the only ISR member, a leader that cannot read its log would block the other replicas for ever.
         let blocks_others = partition.leader == Some(self.node)
@@ -155,6 +155,7 @@ impl LogReporter {
             position,
             offline,
             is_damaged,
+            has_damage: local.is_damaged && position.is_some(),
             is_lost: false,
             restore_point,
         })

@@ -2,6 +2,7 @@
 //!
 //! A clean shutdown leaves Kafka's mark with the broker epoch. For a crash there is the run marker, written after each registration:
 //! one line with a version (0), the broker epoch, whether every write was synced, the directory's file id, and its mount id.
+//! The word `auto` is added once the commit rule of `hanzo.version` 7 covers every record in the directory.
 //! From before a registration until its marker is written, a second file lists the incarnation ids that have tried.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use super::{LogDirs, OneDir, spare};
 use crate::Replica;
 
 const RUN_MARKER: &str = "hanzo-broker-epoch";
+const COMMIT_RULE: &str = "auto";
 const STARTS: &str = "hanzo-broker-starts";
 /// So many incarnation ids fit into the file. A forgotten one only costs trust.
 const STARTS_MAX: usize = 100;
@@ -38,6 +40,10 @@ pub struct RunFacts {
 }
 
 impl RunFacts {
+    fn marker(&self, index: usize, broker_epoch: i64) -> String {
+        format!("0 {broker_epoch} {} {} {}", self.syncs_every_write, self.file_id(index), self.mount_id(index))
+    }
+
     fn file_id(&self, index: usize) -> u64 {
         self.file_ids.get(index).copied().unwrap_or(0)
     }
@@ -54,6 +60,8 @@ struct RunMarker {
     file_id: u64,
     /// Release 0.3.0 writes none.
     mount_id: Option<u64>,
+    /// Each record was synced, or could commit only once all in-sync replicas but one had synced it.
+    has_commit_rule: bool,
 }
 
 /// One log directory as this process found it.
@@ -112,6 +120,7 @@ impl LogDirs {
             let shutdown = match marker {
                 _ if dir.clean && clean_epoch.is_some() => Shutdown::Clean,
                 Some(marker) if has_cache(index) || marker.synced_every_write => Shutdown::Lossless,
+                Some(marker) if marker.has_commit_rule => Shutdown::Synced,
                 _ => Shutdown::Lossy,
             };
             DirectoryClaim {
@@ -153,8 +162,7 @@ impl LogDirs {
     pub fn registered(&self, run: &RunFacts, broker_epoch: i64) {
         for (index, dir) in self.dirs.iter().enumerate() {
             dir.previous.has_old_marker.store(false, Ordering::Release);
-            let text =
-                format!("0 {broker_epoch} {} {} {}\n", run.syncs_every_write, run.file_id(index), run.mount_id(index));
+            let text = format!("{}\n", run.marker(index, broker_epoch));
             let path = dir.held.path.join(RUN_MARKER);
             if self.disk.replace(&path, text.as_bytes()).is_err() {
                 // The old marker would make a full disk look like a backup.
@@ -165,6 +173,15 @@ impl LogDirs {
             let _ = remove_auxiliary(&*self.disk, &starts);
             // The next start may find the disk full.
             let _ = spare::reserve(&*self.disk, &starts);
+        }
+    }
+
+    /// Adds to the run markers that the commit rule of `auto` applies. The caller has synced every record that it does not cover.
+    pub fn mark_commit_rule(&self, run: &RunFacts, broker_epoch: i64) {
+        for (index, dir) in self.dirs.iter().enumerate().filter(|(_, dir)| dir.health.failure().is_none()) {
+            let text = format!("{} {COMMIT_RULE}\n", run.marker(index, broker_epoch));
+            // After a failure the marker of the registration stays, which only claims less.
+            let _ = self.disk.replace(&dir.held.path.join(RUN_MARKER), text.as_bytes());
         }
     }
 
@@ -232,5 +249,6 @@ fn parse_marker(text: &str) -> Option<RunMarker> {
         synced_every_write: words.next()?.parse().ok()?,
         file_id: words.next()?.parse().ok()?,
         mount_id: words.next().map(|id| id.parse().unwrap_or(u64::MAX)),
+        has_commit_rule: words.next() == Some(COMMIT_RULE),
     })
 }

@@ -106,7 +106,7 @@ impl LogDirs {
 
         self.remove_old(&old, *id);
         let end = reader.log_end();
-        Ok(Some(replica.with_state(|state| state.synced(end))))
+        Ok(Some(replica.note_synced(end)))
     }
 
     /// Gives a move up, and has what was copied removed.

@@ -107,6 +107,8 @@ pub struct Plan {
     pub(super) has_flood: bool,
     /// In place of the week after which a backup object with dead records is rewritten, so that faults meet that.
     pub(super) rewrite_after_ms: Option<u64>,
+    /// The cluster begins at `hanzo.version` 6, and is upgraded under load before several nodes lose their power.
+    pub is_upgraded: bool,
     /// It has only the faults in [`Fault::PLAIN`], and no procedure that replaces a volume.
     pub(super) is_plain: bool,
 }
@@ -137,6 +139,7 @@ impl Plan {
             retry_limit: None,
             has_flood: false,
             rewrite_after_ms: None,
+            is_upgraded: false,
             is_plain,
         };
         plan.draw_features(&mut random);
@@ -152,6 +155,7 @@ impl Plan {
         plan.complications =
             Complication::OPTIONAL.into_iter().filter(|it| random.chance(700) && it.applies(&plan)).collect();
 
+        plan.draw_blackout(&mut Random::new(seed, Stream::Disk));
         plan.draw_disk_faults(&mut random);
         if plan.meets(Fault::FullDisks) || random.chance(250) {
             let gives_up_by_count = random.chance(650);
@@ -176,6 +180,21 @@ impl Plan {
 
     pub fn meets(&self, fault: Fault) -> bool {
         self.steps.iter().any(|step| step.has(fault))
+    }
+
+    /// Whether a step has all these faults.
+    pub fn meets_together(&self, faults: &[Fault]) -> bool {
+        self.steps.iter().any(|step| faults.iter().all(|fault| step.has(*fault)))
+    }
+
+    /// Whether the operator reassigns partitions during the faults.
+    pub fn reassigns(&self) -> bool {
+        self.actions.contains(&Action::Reassign)
+    }
+
+    /// Whether all in-sync replicas but one sync, instead of all.
+    pub fn has_default_policy(&self) -> bool {
+        self.settings.flush_policy == "auto"
     }
 
     pub(super) fn has_store(&self) -> bool {
@@ -310,6 +329,18 @@ impl Plan {
         self.steps.rotate_left(random.between(1, 3) as usize);
         let specific: Vec<Fault> = Fault::SPECIFIC.into_iter().filter(|fault| fault.applies(self, brokers)).collect();
         self.steps.extend(specific.into_iter().map(Step::of));
+    }
+
+    /// A drawn outage rarely is a power loss of all nodes, which the default policy has to survive.
+    fn draw_blackout(&mut self, random: &mut Random) {
+        if self.brokers.len() == 1 {
+            return;
+        }
+
+        if random.chance(700) {
+            self.steps.push(Step::draw_blackout(self, random));
+        }
+        self.is_upgraded = self.steps.iter().any(Step::cuts_power_of_several) && random.chance(300);
     }
 
     /// Each takes as long as several other faults, so a plan has it at most once.

@@ -37,8 +37,15 @@ impl Run {
             scratch.set_source(STANDBY, &cluster);
             standby
         });
-        for cluster in [&cluster].into_iter().chain(&standby) {
+        if plan.is_upgraded {
+            cluster.start_at_level_6().await;
+        } else {
             cluster.start_all().await;
+        }
+        if let Some(standby) = &standby {
+            standby.start_all().await;
+        }
+        for cluster in [&cluster].into_iter().chain(&standby) {
             // A standby does not copy this.
             cluster.alter_config(&all_brokers(), BROKER_CONFIG).await;
         }

@@ -40,7 +40,7 @@ pub(crate) async fn commit_behind_the_followers_backs(cluster: &Cluster) {
     eventually("the leader commits", async || high_watermark(cluster, 1).await == 2).await;
 }
 
-async fn high_watermark(cluster: &Cluster, leader: i32) -> i64 {
+pub(crate) async fn high_watermark(cluster: &Cluster, leader: i32) -> i64 {
     cluster.fetch_from(leader, &fetch_request("orders", 0, 0)).await.high_watermark
 }
 

@@ -28,10 +28,14 @@ pub(crate) async fn assert_every_replica_has(cluster: &Cluster, values: &[&str])
     }
 }
 
-/// Only broker 2 has synced the last acknowledged record, and broker 1 is the last leader.
+/// Only broker 2 has synced the last acknowledged record, as it can be below `hanzo.version` 7. Broker 1 is the last leader.
 async fn lose_power_on_both_replicas() -> Cluster {
-    let cluster = with_orders("", &[1, 2], "min.insync.replicas=2").await;
+    let cluster = Cluster::new(&[1, 2, 3], &[4], "");
+    cluster.start_at_level_6().await;
+    cluster.create_topic("orders", &[&[1, 2]], "min.insync.replicas=2").await;
+    cluster.produce("orders", 0, "first").await;
     sleep(Duration::from_secs(1)).await;
+
     let _no_syncs = cluster.pause_disk(1, |operation, path, _| {
         operation == Operation::Sync && !path.to_string_lossy().contains("hanzo-metadata")
     });

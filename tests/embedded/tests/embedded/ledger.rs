@@ -89,6 +89,16 @@ fn the_plans_of_ci_are_small_and_have_every_feature_and_fault() {
             );
         }
     }
+
+    let blackout = [Fault::PowerLoss, Fault::AllNodes];
+    let has_blackout = |plan: &Plan| plan.has_default_policy() && plan.meets_together(&blackout);
+    assert!(count(&|plan| has_blackout(plan) && plan.reassigns()) > 0);
+    assert!(count(&|plan| has_blackout(plan) && plan.is_upgraded) > 0);
+    assert!(
+        count(&|plan| has_blackout(plan) && plan.meets_together(&[Fault::PowerLoss, Fault::AllNodes, Fault::LostDisk]))
+            > 0
+    );
+
     for feature in [Feature::Aggregator, Feature::Validation, Feature::Holds] {
         assert!(
             count(&|plan| plan.brokers.len() == 3 && plan.meets(Fault::Headroom) && plan.has(feature)) > 0,

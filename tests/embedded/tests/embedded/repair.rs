@@ -573,3 +573,30 @@ fn a_follower_that_has_lost_its_records_and_their_epochs_rejoins_after_an_electi
         assert_eq!(cluster.stored(3, LOG), cluster.stored(1, LOG));
     });
 }
+
+#[test]
+fn a_damaged_leader_hands_over_to_the_intact_replica_and_not_to_a_damaged_one() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(&format!("{SETTINGS} hanzo.scrub.bytes.per.second=4294967296")).await;
+        // A compacted range cannot be spliced in, so neither damaged replica can be repaired from the other.
+        let values = write_compacted(&cluster, &ALL).await;
+
+        assert!(cluster.flip_bit(2, LOG, 6));
+        cluster.wait_for_line("node 2 ERROR the scrub found damage").await;
+        assert!(cluster.flip_bit(1, LOG, 1));
+        let state = cluster.wait_for_partition("orders", 0, |state| state.leader != 1).await;
+        assert_eq!(state.leader, 3);
+        assert_eq!(cluster.read("orders", 0).await, values);
+
+        for node in [1, 2] {
+            eventually("it is repaired", async || cluster.has_only_intact_batches(node, LOG)).await;
+        }
+        cluster.wait_until_healthy().await;
+        assert_eq!(cluster.logged("broker 2 elected leader"), [""; 0]);
+
+        // The status lists what was set aside only from time to time.
+        let has_note = async || cluster.status(&["notes"]).await.concat().contains("may be their only copy");
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert!(!cluster.logged("are set aside").is_empty() && !has_note().await);
+    });
+}

@@ -111,7 +111,7 @@ impl Partition {
             assert!(self.sync.is_none(), "a log has one sync under way");
             self.sync = effects.sync;
         } else if effects.syncs_soon {
-            self.sync = self.replica.writer().sync_now();
+            self.sync = self.replica.writer().sync_now().sync;
         }
     }
 

@@ -104,6 +104,8 @@ pub const TABLE: &[(&str, &[&str])] = &[
         "embedded",
         &[
             "types",
+            "metadata",
+            "quorum",
             "admin",
             "codec",
             "wire",

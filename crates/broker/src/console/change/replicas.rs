@@ -133,8 +133,8 @@ fn describe(pages: &Pages, goal: &Goal, moves: &[Move], rate: Option<i64>) -> Ef
 
 fn fewer_replicas(pages: &Pages, topic: &str, factor: usize) -> String {
     let broker = &pages.broker;
-    let config = stream_metadata::config_def::effective_topic_config(&broker.image(), &broker.static_config, topic);
-    let needs_all = usize::try_from(config.min_insync_replicas).is_ok_and(|min_isr| min_isr >= factor)
+    let min_isr = stream_metadata::config_def::MinInsyncReplicas::of(&broker.image(), &broker.static_config, topic);
+    let needs_all = min_isr.for_replicas(factor) >= factor
         && broker.would_let(&pages.session, Operation::DescribeConfigs, ResourceType::Topic, topic);
     let consequence = match factor {
         1 => "a partition is offline while its broker is down, and is lost with its disk",

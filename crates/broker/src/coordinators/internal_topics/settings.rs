@@ -69,9 +69,9 @@ pub(super) fn dead_letters(context: &Context, name: &str, source: &str) -> NewTo
     let partition = image.topic(source).and_then(|topic| topic.partition(PartitionIndex(0)));
     let replicas = partition.map_or(1, |found| found.replicas.len().saturating_sub(found.removing_replicas.len()));
     // The source may still list a broker that was unregistered.
-    let replicas = i16::try_from(replicas.min(image.brokers().count())).unwrap_or(i16::MAX);
+    let replicas = replicas.min(image.brokers().count());
     if replicas > 1 {
-        new.replication_factor = new.replication_factor.max(replicas);
+        new.replication_factor = context.replication_factor_of_at_least(replicas);
     }
     new.configs.push(("retention.ms".to_owned(), Some(dead_letter_retention_ms(name).to_string())));
     let resource = ConfigResource::topic(source);

@@ -39,7 +39,7 @@ impl Running {
         let context = WorkerContext {
             clock,
             is_same_boot: false,
-            flusher: Flusher::start(crate::linux_host(), clock, Arc::default()).unwrap(),
+            flusher: Flusher::start(crate::linux_host(), clock, Arc::default(), Arc::default()).unwrap(),
             shared: Shared {
                 flush_policy: FlushPolicy::Auto,
                 disk: Arc::new(disk.clone()),
@@ -149,7 +149,7 @@ fn settings() -> TopicSettings {
             disk_reserve_bytes: 0,
         },
         flush: FlushSettings { messages: i64::MAX, ms: i64::MAX },
-        min_insync_replicas: 1,
+        min_insync_replicas: None,
         is_held: false,
         throttled_leaders: ThrottledReplicas::default(),
         throttled_followers: ThrottledReplicas::default(),

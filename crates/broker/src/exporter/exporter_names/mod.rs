@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stream_config::Listener;
 use stream_metadata::MetadataImage;
-use stream_metadata::config_def::min_insync_replicas;
+use stream_metadata::config_def::MinInsyncReplicas;
 use stream_types::NodeId;
 
 use super::families::Kind;
@@ -87,7 +87,7 @@ impl ExporterState {
 fn leaderships(broker: &Broker, image: &MetadataImage, is_active_controller: bool) -> Vec<Leadership> {
     let mut rows = Vec::new();
     for topic in image.topics().iter() {
-        let min_isr = min_insync_replicas(image, &broker.static_config, &topic.name);
+        let min_isr = MinInsyncReplicas::of(image, &broker.static_config, &topic.name);
         for (index, partition) in &topic.partitions {
             let is_reported_here = partition.leader.map_or(is_active_controller, |leader| leader == broker.node_id());
             if !is_reported_here || !(broker.config.metrics.partition_labels || partition.is_under_replicated()) {

@@ -162,7 +162,7 @@ impl<'a> Planner<'a> {
         Ok(TopicPlan { new, summary, skipped_configs: copy.skipped, skipped_offsets, removed_keys })
     }
 
-    /// Without `default.replication.factor`, a topic gets as many replicas as it has in the source.
+    /// Without `default.replication.factor`, a topic gets as many replicas as it has in the source, and at least the default.
     fn settings(&self, topic: &Topic) -> NewTopic {
         let context = &self.mirrors.context;
         if topic.name == SCHEMAS_TOPIC {
@@ -171,7 +171,7 @@ impl<'a> Planner<'a> {
         let mut settings = context.default_topic(&topic.name);
         if settings.replication_factor < 0 {
             let replicas = replication_factor(topic).min(self.image.brokers().count());
-            settings.replication_factor = i16::try_from(replicas).unwrap_or(i16::MAX);
+            settings.replication_factor = context.replication_factor_of_at_least(replicas);
         }
         settings
     }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::MetadataImage;
-use stream_replication::{EpochEnd, FetchOrigin, FetchPosition};
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
+use stream_replication::{EpochEnd, FetchOrigin, FlushPolicy};
+use stream_types::{ErrorCode, Monotonic, NodeId, Offset};
 use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
 
 use super::{FetchPlan, PartitionFetch, ReadPass};
 use crate::broker::Broker;
 use crate::handlers::request::Request;
+use crate::replication::position;
 use crate::storage::partitions::Partition;
 
 /// All brokers learn of a registration at about the same time.
@@ -38,6 +39,14 @@ impl Follower {
     /// How long its Fetch may wait. Until its registration is known here its fetch offset is ignored, so it has to fetch again soon.
     pub(super) fn wait_max(self) -> Duration {
         if self.origin.broker_epoch > self.registered { UNKNOWN_WAIT_MAX } else { Duration::MAX }
+    }
+
+    /// Records how far it has synced a partition, which may advance the high watermark.
+    pub(super) fn record_sync(self, broker: &Broker, partition: &Arc<Partition>, reported: &FetchPartition) {
+        partition.record_sync(self.origin, self.registered, position::from_wire(broker.node_id(), reported));
+        if partition.needs_isr_review() {
+            broker.replication.review(partition);
+        }
     }
 }
 
@@ -106,6 +115,12 @@ impl FetchPlan {
 }
 
 impl PartitionFetch {
+    /// Whether the follower has to be told to sync. Only under `never` does it not do that by itself.
+    pub(super) fn requires_sync(&self, partition: &Partition, follower: NodeId) -> bool {
+        let report = position::report_from_wire(&self.requested.partition.follower_sync);
+        report.is_some_and(|report| report.flush_policy == FlushPolicy::Never) && partition.requires_sync_of(follower)
+    }
+
     /// Whether the follower has yet to store the leader's log start, for which DeleteRecords waits.
     fn has_old_log_start(&self) -> bool {
         let reader = self.reader();
@@ -141,13 +156,7 @@ fn record_fetch(
     partition: &Arc<Partition>,
     requested: &FetchPartition,
 ) -> Result<Option<EpochEnd>, ErrorCode> {
-    let position = FetchPosition {
-        leader: broker.node_id(),
-        current_leader_epoch: LeaderEpoch(requested.current_leader_epoch),
-        fetch_offset: Offset(requested.fetch_offset),
-        last_fetched_epoch: LeaderEpoch(requested.last_fetched_epoch),
-        log_start: Offset(requested.log_start_offset),
-    };
+    let position = position::from_wire(broker.node_id(), requested);
     let diverging = partition.record_fetch(broker.clock.monotonic(), follower.origin, follower.registered, position)?;
     if diverging.is_none() && partition.needs_isr_review() {
         broker.replication.review(partition);

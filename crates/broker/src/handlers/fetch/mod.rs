@@ -13,6 +13,7 @@
 //! - v7: sessions (KIP-227); v9: leader epoch checks; v13: topics by id.
 //! - A follower reads to the end of the log, and its fetch offset is its log end. v12: if its log diverges, the response has the diverging
 //!   epoch (KIP-595). The same applies to a consumer that sends its last fetched epoch.
+//! - v15: a follower adds how far it has synced, and may send only that (`sync_report`).
 //! - A client above `consumer_byte_rate` gets an empty response with a throttle time (KIP-219).
 //! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
 //! - Consumers read tiered records through `remote`; a follower gets OFFSET_MOVED_TO_TIERED_STORAGE for them (KIP-405).
@@ -34,6 +35,7 @@ mod following;
 mod idle;
 mod readable;
 mod remote;
+mod sync_report;
 mod verify;
 
 use std::sync::Arc;
@@ -127,6 +129,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if count > count_max {
         let reason = format!("a Fetch names {count} partitions; at most {count_max} are read at once");
         return Pending::Ready(ResponseAction::Close(reason));
+    }
+
+    if body.is_sync_report {
+        return Pending::Ready(sync_report::handle(broker, request, &body));
     }
 
     let plan = match FetchPlan::new(broker, request, body) {

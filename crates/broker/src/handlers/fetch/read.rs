@@ -7,7 +7,7 @@ use std::sync::Arc;
 use stream_codec::{RecordPart, Records};
 use stream_disk::file::without_waiting;
 use stream_disk::throttle::in_background;
-use stream_log::{LogSlice, ReadBound, ReadError, SlicePart};
+use stream_log::{LogSlice, ReadError, SlicePart};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use stream_wire::fetch::{AbortedTransaction, EpochEndOffset, PartitionData};
 
@@ -150,8 +150,9 @@ impl FetchPlan {
             data.records = Some(to_records(slice, &mut pass.files));
         }
         data.aborted_transactions = aborted.map(|aborted| aborted.into_iter().map(to_wire).collect());
-        if self.bound == ReadBound::LogEnd {
+        if let Some(follower) = self.follower {
             data.tombstone_horizon = reader.tombstone_horizon().get();
+            data.requires_sync = fetch.requires_sync(partition, follower);
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Partitions that refuse acks=all because their ISR is smaller than `min.insync.replicas`.
 
 use stream_client::Finding;
-use stream_metadata::config_def::min_insync_replicas;
+use stream_metadata::config_def::MinInsyncReplicas;
 use stream_metadata::{MetadataImage, PartitionImage};
 use stream_types::ProblemKind;
 
@@ -30,12 +30,12 @@ pub(crate) fn is_under_min_isr(
     let unproven = || image.topic(topic).map_or(0, |topic| topic.unproven_replicas(partition, &partition.replicas));
     partition.isr.len() < partition.replicas.len()
         && partition.isr.len() + unproven() < partition.replicas.len()
-        && partition.isr.len() < min_insync_replicas(image, &broker.static_config, topic)
+        && partition.isr.len() < MinInsyncReplicas::of(image, &broker.static_config, topic).for_partition(partition)
 }
 
 /// Whether one replica less in the ISR would stop acks=all. As in Kafka, that holds for every partition with a single replica.
-pub(crate) fn is_at_min_isr(partition: &PartitionImage, min_insync_replicas: usize) -> bool {
-    partition.isr.len() == min_insync_replicas.min(partition.replicas.len())
+pub(crate) fn is_at_min_isr(partition: &PartitionImage, min_insync_replicas: MinInsyncReplicas) -> bool {
+    partition.isr.len() == min_insync_replicas.for_partition(partition).min(partition.replicas.len())
 }
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {

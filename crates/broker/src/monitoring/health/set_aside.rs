@@ -35,5 +35,11 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
         Finding::new(ProblemKind::RecordsSetAside, format!("{node}:{}", log_dir.display()), message)
             .problem_if(is_problem)
     };
-    broker.disk_space.set_aside_copies().filter(|(_, kept)| !kept.is_empty()).map(finding).collect()
+
+    // After a complete repair the damaged bytes hold nothing that the log lacks. They go when their space is needed.
+    let unrepaired = broker.disk_space.set_aside_copies().map(|(log_dir, mut kept)| {
+        kept.retain(|kept| !kept.is_repaired);
+        (log_dir, kept)
+    });
+    unrepaired.filter(|(_, kept)| !kept.is_empty()).map(finding).collect()
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_metadata::config_def::min_insync_replicas;
+use stream_metadata::config_def::MinInsyncReplicas;
 use stream_store::{StoreError, Task};
 use stream_store_logic::tier::{ObjectName, PartitionKey};
 use stream_types::ProblemKind;
@@ -64,9 +64,11 @@ fn failover(broker: &Broker, image: &MetadataImage, inaccessible_for: Duration) 
     }
 
     for topic in image.topics().iter() {
-        let needed = min_insync_replicas(image, &broker.static_config, &topic.name);
+        let needed = MinInsyncReplicas::of(image, &broker.static_config, &topic.name);
         let mut own = topic.partitions.values().filter(|partition| partition.replicas.contains(&node));
-        if own.any(|partition| partition.isr.iter().filter(|other| **other != node).count() < needed) {
+        if own.any(|partition| {
+            partition.isr.iter().filter(|other| **other != node).count() < needed.for_partition(partition)
+        }) {
             return None;
         }
     }

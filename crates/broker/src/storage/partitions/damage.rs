@@ -1,6 +1,7 @@
 //! Records that the disk has changed. A Fetch verifies every file range that is not both cached and trusted
 //! ([`stream_disk::TrustedRanges`]); `recovery` fetches what is damaged from another copy.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -204,6 +205,10 @@ impl Partition {
             }
 
             tracing::error!(partition = %self.id, "{set_aside}");
+            if set_aside.reason == SetAsideReason::Damaged {
+                self.damaged_copies.lock().push(set_aside.dir.clone());
+            }
+
             let is_lost = matches!(set_aside.reason, SetAsideReason::Committed | SetAsideReason::Recovery);
             if is_lost && set_aside.offset < committed_end {
                 has_committed = true;
@@ -213,6 +218,11 @@ impl Partition {
             }
         }
         has_committed
+    }
+
+    /// The directories of the damaged bytes that were set aside since the last call.
+    pub(crate) fn take_damaged_copies(&self) -> Vec<PathBuf> {
+        std::mem::take(&mut self.damaged_copies.lock())
     }
 
     /// Whether compaction may have removed records at or behind `offset`. A replica that copied a compacted log has only its horizon.

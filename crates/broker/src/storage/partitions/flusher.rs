@@ -21,6 +21,7 @@ use stream_types::Monotonic;
 use super::journal_writer::{JournalWriter, Maintenance};
 use super::partition::Partition;
 use crate::clock::Clock;
+use crate::storage::disk_watch::DiskWatch;
 use crate::telemetry::metrics::Latency;
 
 const SYNC_THREADS_MAX: usize = 8;
@@ -69,6 +70,7 @@ struct Shared {
     clock: Clock,
     /// How long syncs took.
     latency: Arc<Latency>,
+    disk_watch: Arc<DiskWatch>,
 }
 
 /// Hands written files to the syncing threads; cheap to clone.
@@ -94,7 +96,12 @@ impl Flusher {
     ///
     /// # Errors
     /// When the thread cannot be started.
-    pub(crate) fn start(host: Arc<dyn Host>, clock: Clock, latency: Arc<Latency>) -> io::Result<Flusher> {
+    pub(crate) fn start(
+        host: Arc<dyn Host>,
+        clock: Clock,
+        latency: Arc<Latency>,
+        disk_watch: Arc<DiskWatch>,
+    ) -> io::Result<Flusher> {
         let shared = Shared {
             host,
             queue: Mutex::default(),
@@ -103,6 +110,7 @@ impl Flusher {
             arriving: AtomicUsize::new(0),
             clock,
             latency,
+            disk_watch,
         };
         let flusher = Flusher { shared: Arc::new(shared) };
 
@@ -168,7 +176,8 @@ impl Flusher {
         let defers_closed = is_awaited && self.shared.queue.lock().closed.len() < CLOSED_SYNCS_MAX;
 
         let start = self.now();
-        let result = if defers_closed { work.run_for_batches() } else { work.run().map(|()| None) };
+        let run = || if defers_closed { work.run_for_batches() } else { work.run().map(|()| None) };
+        let result = self.disk_watch().watch_sync(&partition, partition.delays_commits(), run);
         drop(permit);
         self.record_sync(self.now().since(start), is_awaited.then_some(&work));
 
@@ -217,6 +226,10 @@ impl Flusher {
 
     pub(super) fn is_arriving(&self) -> bool {
         self.shared.arriving.load(Ordering::Acquire) > 0
+    }
+
+    pub(super) fn disk_watch(&self) -> &DiskWatch {
+        &self.shared.disk_watch
     }
 
     pub(super) fn clock(&self) -> Clock {

@@ -250,7 +250,10 @@ impl JournalWriter {
         for (partition, work) in &mut round.syncs {
             partition.extend_sync(work);
         }
-        let result = self.journal.commit(round.syncs.iter().map(|(_, work)| work), &mut round.committed);
+
+        let delays_commits = round.syncs.iter().any(|(partition, _)| partition.delays_commits());
+        let commit = || self.journal.commit(round.syncs.iter().map(|(_, work)| work), &mut round.committed);
+        let result = flusher.disk_watch().watch_sync(&round.syncs[0].0, delays_commits, commit);
 
         // Record the round before any response leaves, so that the producers' next requests count for the next round.
         let mut state = self.state.lock();

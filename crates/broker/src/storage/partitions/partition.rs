@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::{Deref, Range};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering as Memory};
 
@@ -20,6 +21,7 @@ use super::append_route::AppendRoute;
 use super::dedup::DedupDriver;
 use super::fetch_waiter::{FetchWaiters, Progress};
 use super::log_dirs::LogDirs;
+use super::synced_followers::SyncedFollowers;
 use super::topic_settings::{FlushSettings, TopicSettings, TopicValidation};
 use super::unopened::Unopened;
 use super::worker::{LogWork, WorkerContext, WorkerEvent, WorkerHandle};
@@ -42,10 +44,14 @@ pub(crate) struct Partition {
     pub(crate) fetch_waiters: FetchWaiters,
     /// Fetches of followers, to wake when the log grows.
     pub(crate) follower_waiters: FetchWaiters,
+    /// Where this follower's fetcher learns that a sync has ended.
+    pub(crate) sync_listener: ArcSwapOption<SyncedFollowers>,
     /// Why the log is not open, since that was tried.
     pub(super) unopened: Mutex<Option<Unopened>>,
     /// For the recovery task and the operator's command.
     pub(super) repair_turn: Semaphore,
+    /// The directories of the damaged bytes that were set aside since the last repair ended.
+    pub(super) damaged_copies: Mutex<Vec<PathBuf>>,
     /// Why the leader could not be followed, and when that was said.
     pub(super) last_replication_error: Mutex<Option<(String, Monotonic)>>,
     /// Why retention was overdue at its last check.
@@ -96,7 +102,9 @@ impl Partition {
             traffic,
             fetch_waiters: FetchWaiters::default(),
             follower_waiters: FetchWaiters::default(),
+            sync_listener: ArcSwapOption::empty(),
             unopened: Mutex::new(None),
+            damaged_copies: Mutex::default(),
             repair_turn: Semaphore::new(1),
             last_replication_error: Mutex::new(None),
             overdue_retention: Mutex::new(None),
@@ -137,6 +145,11 @@ impl Partition {
         if effects.has_appended {
             self.follower_waiters.wake_all();
         }
+        if effects.has_sync_report
+            && let Some(listener) = &*self.sync_listener.load()
+        {
+            listener.add((self.topic_id, self.id.partition));
+        }
         if let Some(up_to) = effects.synced_meanwhile {
             self.report_sync(up_to);
         }
@@ -145,6 +158,9 @@ impl Partition {
         }
         if effects.syncs_soon {
             self.sync_soon();
+        }
+        if effects.syncs_at_once {
+            self.sync_at_once();
         }
         effects.sync
     }
@@ -172,9 +188,10 @@ impl Partition {
     }
 
     /// What was to be synced soon is to be synced now.
-    pub(super) fn sync_now(&self) -> Option<SyncWork> {
+    pub(super) fn sync_now(self: &Arc<Self>) -> Option<SyncWork> {
         self.syncs_soon.store(false, Memory::Release);
-        self.writer().sync_now()
+        let effects = self.writer().sync_now();
+        self.carry_out(effects)
     }
 
     /// What producers' batches have to satisfy.
@@ -379,7 +396,7 @@ impl Partition {
         let restarted = self.writer().restart_tiered(now, start, |end| log_dirs.write_end(self, end));
         let is_done = restarted.inspect_err(|error| self.report_failed_reset(error))?;
         if is_done {
-            // Under `always`, and while it is being added, a follower fetches only once its log is synced.
+            // The leader waits for this sync before the follower joins the ISR.
             self.sync_at_once();
             self.sync_soon();
         }
@@ -434,6 +451,12 @@ impl Partition {
         self.carry_out(effects);
         Ok(diverging)
     }
+
+    /// Records a follower's report of its syncs (see [`stream_partition::Replica::record_follower_sync`]).
+    pub(crate) fn record_sync(self: &Arc<Self>, origin: FetchOrigin, registered: i64, position: FetchPosition) {
+        self.carry_out(self.record_follower_sync(origin, registered, position));
+    }
+
     /// Takes the log away from a deleted topic and refuses everything that waits.
     pub(super) fn retire(self: &Arc<Self>) -> Option<Log> {
         let (log, effects) = self.replica.retire();

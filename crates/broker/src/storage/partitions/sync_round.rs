@@ -1,4 +1,5 @@
-//! Logs that are synced together in the background. No request waits for that, because other brokers have the same records.
+//! Logs that are synced together in the background: those without a leader, and replicated ones below `hanzo.version` 7. No request
+//! waits for that.
 //!
 //! A sync blocks writes to the same file, so there are few: one for everything that was written in [`SYNC_WITHIN`].
 
@@ -10,7 +11,7 @@ use stream_types::Monotonic;
 
 use super::partition::Partition;
 
-/// So much at most is lost of the newest records when all replicas lose their power at once, beside what the sync itself takes.
+/// How long such a log stays unsynced, beside what the sync itself takes.
 const SYNC_WITHIN: Duration = Duration::from_millis(150);
 
 /// What one worker has to sync soon.

@@ -23,8 +23,8 @@ pub struct TopicSettings {
     pub(crate) rules: CheckRules,
     /// For the thread that syncs the log.
     pub(crate) flush: FlushSettings,
-    /// `min.insync.replicas`.
-    pub(crate) min_insync_replicas: usize,
+    /// `min.insync.replicas`, if it is set. Its default depends on the partition.
+    pub(crate) min_insync_replicas: Option<usize>,
     /// Whether `hanzo.retention.groups` names a group.
     pub(crate) is_held: bool,
     /// `leader.replication.throttled.replicas`
@@ -123,7 +123,7 @@ impl TopicSettings {
             log: LogConfig { tail_cache_bytes_max, ..log_config(config, expiration_ms, &topic) },
             rules: check_rules(&topic),
             flush: FlushSettings { messages: topic.flush_messages, ms: topic.flush_ms },
-            min_insync_replicas: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
+            min_insync_replicas: config_def::MinInsyncReplicas::of(image, static_config, &resource.name).configured,
             is_held: image.hold_settings(&resource.name).is_some(),
             throttled_leaders: slow("leader.replication.throttled.replicas"),
             throttled_followers: slow("follower.replication.throttled.replicas"),

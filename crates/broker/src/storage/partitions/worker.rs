@@ -185,6 +185,11 @@ impl WorkerHandle {
         is_queued
     }
 
+    /// See [`Workers::arriving`].
+    pub(crate) fn arriving(&self) -> Arriving {
+        self.mailbox.flusher.arriving()
+    }
+
     /// Gives `event` to the worker. Appends are refused while the mailbox is full, and the broker's own events never are. A stopping
     /// worker accepts nothing.
     pub(crate) fn send(&self, event: WorkerEvent) -> Result<(), WorkerEvent> {
@@ -371,7 +376,9 @@ fn run(mailbox: &Mailbox, context: &WorkerContext) {
         let syncs = append_all(context.clock, appends);
 
         let start = context.clock.monotonic();
-        let is_one_direct_sync = matches!(&syncs[..], [(_, work)] if work.journal().is_none());
+        // Beside other replicas, a slow sync must not hold up this thread's appends: they can commit without it.
+        let is_one_direct_sync =
+            matches!(&syncs[..], [(partition, work)] if work.journal().is_none() && !partition.has_others_in_sync());
         if !is_one_direct_sync || start < disk_slow_until || !mailbox.state.lock().events.is_empty() {
             context.flusher.submit(syncs);
             continue;
@@ -414,23 +421,19 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
         }
         WorkerEvent::LoadIds { partition } => load_ids(context, partition),
         WorkerEvent::Synced { partition, up_to } => {
-            let (work, syncs_soon) = partition.writer().synced(up_to);
-            if syncs_soon {
-                partition.sync_soon();
-            }
-            context.flusher.submit(work.map(|work| (partition, work)));
+            let effects = partition.writer().synced(up_to);
+            context.flusher.submit(partition.carry_out(effects).map(|work| (partition, work)));
         }
         WorkerEvent::WithLog { partition, work } => {
             let mut writer = partition.writer();
             (work.0)(&partition, writer.log());
 
             // A segment that was begun or removed has to be durable too.
-            let sync = match context.shared.flush_policy {
-                FlushPolicy::Never => None,
-                FlushPolicy::Auto | FlushPolicy::Always => writer.log().and_then(Log::take_sync),
-            };
-            drop(writer);
-            context.flusher.submit(sync.map(|work| (partition, work)));
+            if context.shared.flush_policy != FlushPolicy::Never || partition.awaits_syncs() {
+                let effects = writer.sync_now();
+                drop(writer);
+                context.flusher.submit(partition.carry_out(effects).map(|work| (partition, work)));
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The broker-wide defaults that a topic needs in order to behave the same on another cluster.
 
-use stream_catalog::topic_default;
+use stream_catalog::{default_min_insync_replicas, topic_default};
 
 use crate::catalog::topics::{Existing, Setting, is_same};
 
@@ -29,6 +29,13 @@ pub(super) fn settings(topic: &Existing) -> impl Iterator<Item = (&String, &Sett
     let is_tiered = topic.configs.get("remote.storage.enable").is_some_and(|setting| setting.value == "true");
     topic.configs.iter().filter(move |(key, setting)| {
         let matters = KEYS.contains(&key.as_str()) || (is_tiered && TIERED_KEYS.contains(&key.as_str()));
-        matters && !setting.is_own && topic_default(key).is_some_and(|default| !is_same(key, default, &setting.value))
+        matters && !setting.is_own && !is_default(topic, key, &setting.value)
     })
+}
+
+fn is_default(topic: &Existing, key: &str, value: &str) -> bool {
+    // Kafka's default of 1 is not exported either: it would replace our safer one.
+    let follows_replicas = |factor: &usize| default_min_insync_replicas(*factor).to_string() == value;
+    (key == "min.insync.replicas" && topic.replication.first().is_some_and(follows_replicas))
+        || topic_default(key).is_none_or(|default| is_same(key, default, value))
 }

@@ -162,11 +162,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .one_of(&["auto", "always", "never"])
         .high()
         .honoured()
-        .doc("The fsync policy: auto syncs before acknowledging while only one replica is in sync.")
+        .doc("The fsync policy: auto has a record on two disks before it acknowledges, or on its only one.")
         .note(
-            "`auto`: fsync before the response while the ISR has one member, in the background with more. `always`: \
-             every in-sync replica syncs before it reports an offset. `never`: left to the operating system, as in \
-             Apache Kafka by default, or to the topic's `flush.messages` and `flush.ms`.",
+            "`auto`: all in-sync replicas but one sync before the response, and all if they are one or two. `always`: \
+             every in-sync replica does. `never`: left to the operating system, as in Apache Kafka by default, or to the \
+             topic's `flush.messages` and `flush.ms`. The strictest policy among a partition's replicas applies.",
         ),
     long("hanzo.group.stuck.ms", "900000")
         .from(1000)

@@ -51,7 +51,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
             "Java classes cannot be loaded, so topics that the policy rejects would be created; remove the key, and \
              grant Create only to users who follow the policy (docs/security.md)",
         ),
-    int("default.replication.factor", "1").honoured().doc("The default replication factor of new topics."),
+    int("default.replication.factor", "1")
+        .honoured()
+        .doc("The default replication factor of new topics; unless it is set, the number of brokers, up to 3.")
+        .note("Brokers that are down count, and drained ones do not. Below `hanzo.version` 7 the default is 1."),
     boolean("delete.topic.enable", "true").high().honoured().doc("Whether topics can be deleted."),
     long("log.cleaner.backoff.ms", "15000")
         .from(0)
@@ -288,7 +291,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .cluster_wide()
         .high()
         .live()
-        .doc("How many replicas must be in sync for acks=all, unless the topic sets it."),
+        .doc("How many replicas must be in sync for acks=all; unless it is set, 2 with three or more replicas.")
+        .note("A topic's own value comes first. Replicas that are being added do not count. Below `hanzo.version` 7 the default is 1."),
     int("num.partitions", "1").from(1).honoured().doc("The default number of partitions of new topics."),
     int("num.recovery.threads.per.data.dir", "2")
         .from(1)

@@ -52,6 +52,16 @@ fn configs() {
 }
 
 #[test]
+fn reassignments_that_await_syncs() {
+    check("reassignments_that_await_syncs.txt");
+}
+
+#[test]
+fn successors() {
+    check("successors.txt");
+}
+
+#[test]
 fn tiered() {
     check("tiered.txt");
 }

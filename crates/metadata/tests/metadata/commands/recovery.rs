@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use stream_metadata::commands::{
-    CreateTopics, ElectLeaders, ElectionType, FenceBroker, NewTopic, RegisterBroker, UnfenceBroker,
+    AlterPartition, CreateTopics, ElectLeaders, ElectionType, FenceBroker, InSyncReplicas, NewTopic, RegisterBroker,
+    UnfenceBroker,
 };
 use stream_metadata::recovery::{LogReporter, compare_logs};
 use stream_metadata::{Command, Endpoint, MetadataImage, PartitionImage, SecurityProtocol, features};
-use stream_types::recovery::Shutdown::{Clean, Lossless, Lossy};
+use stream_types::recovery::Shutdown::{Clean, Lossless, Lossy, Synced};
 use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, RestorePoint, Shutdown};
 use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid};
 
@@ -23,13 +24,16 @@ struct Brokers {
 
 impl Brokers {
     fn new(configs: &[(&str, &str)]) -> Brokers {
+        Brokers::with_replicas(3, configs)
+    }
+
+    fn with_replicas(count: i16, configs: &[(&str, &str)]) -> Brokers {
         let mut brokers = Brokers { cluster: Cluster::new(1), starts: 0 };
-        (1..=3).for_each(|id| brokers.start(id, Clean, |_| {}));
-        let configs = [("min.insync.replicas", "2")].iter().chain(configs);
-        let configs = configs.map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned()))).collect();
-        let topics = vec![NewTopic { configs, ..NewTopic::new("orders", 1, 3) }];
+        (1..=count.into()).for_each(|id| brokers.start(id, Clean, |_| {}));
+        let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned()))).collect();
+        let topics = vec![NewTopic { configs, ..NewTopic::new("orders", 1, count) }];
         brokers.run(&Command::CreateTopics(CreateTopics { topics, validate_only: false }));
-        (1..=3).for_each(|id| brokers.report(id, log(-1, 0)));
+        (1..=count.into()).for_each(|id| brokers.report(id, log(-1, 0)));
         brokers
     }
 
@@ -74,7 +78,7 @@ impl Brokers {
             rack: None,
             log_dirs: vec![DISK, SPARE_DISK],
             fenced: true,
-            is_whole: shutdown != Lossy,
+            is_whole: !matches!(shutdown, Lossy | Synced),
             disks: Some(DiskClaim { directories: vec![directory], ..DiskClaim::default() }),
             authenticates_clients: false,
             replicas_max: None,
@@ -141,7 +145,7 @@ impl Brokers {
     fn awaited(&self) -> Vec<i32> {
         assert_eq!(self.leader(), None);
         let awaited = compare_logs(&self.cluster.image, self.partition()).awaited;
-        (1..=3).filter(|id| awaited.contains(&NodeId(*id))).collect()
+        (1..=4).filter(|id| awaited.contains(&NodeId(*id))).collect()
     }
 
     fn lost_from(&self) -> Option<i64> {
@@ -226,6 +230,107 @@ fn an_intact_disk_needs_a_second_one() {
     assert_eq!(brokers.awaited(), [1, 2]);
     brokers.come_back(2, Lossless, log(0, 600));
     assert_eq!((brokers.leader(), brokers.lost_from()), (Some(2), None));
+}
+
+/// All have lost their power. These restart in this order, before the controller has fenced the others.
+fn after_a_blackout(replicas: i16, restarted: &[i32]) -> Brokers {
+    let mut brokers = Brokers::with_replicas(replicas, &[]);
+    for id in restarted {
+        brokers.start(*id, Synced, |_| {});
+    }
+    for id in (1..=replicas.into()).filter(|id| !restarted.contains(id)) {
+        brokers.fence(id);
+    }
+    brokers
+}
+
+#[test]
+fn any_two_of_three_that_had_synced_under_auto_elect_the_longer_log() {
+    for [first, second] in [[1, 2], [2, 1], [1, 3], [3, 2]] {
+        let mut brokers = after_a_blackout(3, &[first, second]);
+        brokers.report(first, log(0, 600));
+        assert_eq!(brokers.leader(), None);
+        brokers.report(second, log(0, 300));
+        assert_eq!((brokers.leader(), brokers.lost_from()), (Some(first), None));
+    }
+}
+
+#[test]
+fn a_replica_that_left_the_isr_earlier_is_no_witness() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(1, Synced, log(0, 300));
+    brokers.come_back(2, Synced, log(0, 300));
+    assert_eq!(brokers.awaited(), [3]);
+}
+
+#[test]
+fn with_four_replicas_only_members_of_the_last_isr_are_witnesses() {
+    // Brokers 2 to 4 may have committed without broker 1, and without a sync on broker 3.
+    let mut brokers = Brokers::with_replicas(4, &[]);
+    brokers.start(1, Synced, |_| {});
+    (2..=4).for_each(|id| brokers.fence(id));
+    brokers.start(3, Synced, |_| {});
+    [1, 3].into_iter().for_each(|id| brokers.report(id, log(0, 300)));
+    assert_eq!(brokers.awaited(), [2, 4]);
+
+    brokers.come_back(4, Synced, log(0, 600));
+    assert_eq!((brokers.leader(), brokers.lost_from()), (Some(4), None));
+}
+
+#[test]
+fn a_witness_ends_when_another_replica_joins() {
+    let mut brokers = Brokers::new(&[("min.insync.replicas", "1")]);
+    brokers.start(1, Synced, |_| {});
+    brokers.start(2, Synced, |_| {});
+
+    // Broker 3 has committed alone since, and broker 2 joins before it has synced that.
+    let partition = brokers.partition();
+    let wanted = InSyncReplicas {
+        topic_id: brokers.cluster.image.topic("orders").expect("it was created").id,
+        index: PartitionIndex(0),
+        leader_epoch: partition.leader_epoch,
+        partition_epoch: partition.partition_epoch,
+        isr: vec![NodeId(2), NodeId(3)],
+        joining: vec![(NodeId(2), brokers.epoch(2))],
+        incomplete: None,
+        ends_reassignment: false,
+    };
+    let (broker_id, broker_epoch) = (NodeId(3), brokers.epoch(3));
+    brokers.run(&Command::AlterPartition(AlterPartition { broker_id, broker_epoch, partitions: vec![wanted] }));
+    assert_eq!(brokers.partition().isr.len(), 2);
+
+    brokers.fence(3);
+    brokers.come_back(2, Synced, log(0, 300));
+    brokers.report(1, log(0, 300));
+    assert_eq!(brokers.awaited(), [3]);
+}
+
+#[test]
+fn a_damaged_log_is_no_witness() {
+    let mut brokers = after_a_blackout(3, &[1, 2]);
+    let damaged = LocalLog { is_damaged: true, ..brokers.local_log(1, log(0, 300)) };
+    let report = brokers.poll(&mut LogReporter::new(NodeId(1)), 1, damaged).expect("the partition has no leader");
+    brokers.run(&report);
+    brokers.report(2, log(0, 300));
+    assert_eq!(brokers.awaited(), [3]);
+}
+
+#[test]
+fn the_election_waits_while_one_witness_contradicts_a_best_log_from_outside_the_last_isr() {
+    let mut brokers = Brokers::with_replicas(4, &[]);
+    (1..=4).for_each(|id| brokers.fence(id));
+    brokers.come_back(1, Lossy, LogPosition { last_epoch_start: Some(Offset(90)), ..log(1, 105) });
+    brokers.come_back(3, Synced, log(0, 90));
+    brokers.come_back(4, Synced, log(0, 100));
+    assert_eq!(brokers.awaited(), [2]);
+}
+
+#[test]
+fn below_level_7_no_disk_is_stored_as_synced() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.cluster.store_level(features::HANZO_VERSION, 6);
+    (2..=3).for_each(|id| brokers.come_back(id, Synced, log(0, 300)));
+    assert_eq!(brokers.awaited(), [1]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The operator changes the voters, or turns a feature off and on.
+//! The operator changes the voters, upgrades the cluster, or turns a feature off and on.
 
 use stream_client::ConfigResource;
 use stream_sim::random::Random;
@@ -29,6 +29,16 @@ impl Run {
         }
         let add = async || unless(ErrorCode::DuplicateVoter, client.add_voter(voter.id, voter.directory_id).await);
         retry("rule 4: a voter is added", add).await;
+    }
+
+    /// The records from before the upgrade are safe once every broker has synced them. A restore may have brought level 6 back.
+    pub(super) async fn upgrade(&self) {
+        self.cluster.upgrade().await;
+        if self.plan.has_default_policy() {
+            for broker in self.cluster.brokers() {
+                self.cluster.wait_for_commit_rule(*broker).await;
+            }
+        }
     }
 
     /// The backup is changed by a restart of all brokers, and so only if the step has no other fault.

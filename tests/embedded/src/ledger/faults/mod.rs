@@ -404,6 +404,9 @@ impl Run {
         if step.destroys_a_copy() || (loses_writes && self.cluster.brokers().len() > 1) {
             self.cluster.wait_until_healthy().await;
         }
+        if self.plan.is_upgraded && step.cuts_power_of_several() {
+            self.upgrade().await;
+        }
         if step.destroys_a_copy() && self.has_sole_replicas() && !step.has(LostSegment) {
             self.is_idle.set([true; 2]);
             self.wait_for_backup().await;

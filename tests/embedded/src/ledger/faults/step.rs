@@ -42,6 +42,17 @@ impl Step {
         Step(vec![fault])
     }
 
+    /// All nodes lose their power, perhaps while a disk is slow, and perhaps one disk does not return.
+    pub(in crate::ledger) fn draw_blackout(plan: &Plan, random: &mut Random) -> Step {
+        let mut step = Step(vec![PowerLoss, AllNodes]);
+        for (fault, per_mille) in [(LostDisk, 400), (SlowDisk, 300), (InterruptedStart, 200)] {
+            if random.chance(per_mille) {
+                step.add(fault, plan, plan.brokers.len());
+            }
+        }
+        step
+    }
+
     pub(in crate::ledger) fn draw(plan: &Plan, random: &mut Random) -> Step {
         let stories: Vec<Fault> = Fault::ALL.into_iter().filter(|fault| !fault.is_part_of_outage()).collect();
         let first = *if random.chance(600) { random.pick(&STOPS) } else { random.pick(&stories) };
@@ -93,13 +104,8 @@ impl Step {
     }
 
     fn is_survivable(&self, plan: &Plan) -> bool {
-        let has_several_nodes = self.has(TwoNodes) || self.has(AllNodes);
-        // Replicas acknowledge before their fsync.
-        if has_several_nodes && self.has(PowerLoss) && plan.settings.flush_policy != "always" {
-            return false;
-        }
         // A voter that has forgotten entries and votes can elect another that never had them.
-        if has_several_nodes && self.has(OldSnapshot) && plan.voters.len() > 1 {
+        if self.has_several_nodes() && self.has(OldSnapshot) && plan.voters.len() > 1 {
             return false;
         }
         // A change of the backup restarts the brokers by itself.
@@ -108,6 +114,15 @@ impl Step {
 
     pub(in crate::ledger) fn has(&self, fault: Fault) -> bool {
         self.0.contains(&fault)
+    }
+
+    fn has_several_nodes(&self) -> bool {
+        self.has(TwoNodes) || self.has(AllNodes)
+    }
+
+    /// Below `hanzo.version` 7, that loses acknowledged records.
+    pub(in crate::ledger) fn cuts_power_of_several(&self) -> bool {
+        self.has(PowerLoss) && self.has_several_nodes()
     }
 
     pub(in crate::ledger) fn is_empty(&self) -> bool {

@@ -60,6 +60,7 @@ fn asked<'a>(random: &mut Random, image: &'a MetadataImage) -> Option<(AlterPart
         isr: partition.isr.clone(),
         joining: Vec::new(),
         incomplete: None,
+        ends_reassignment: partition.is_reassigning() && random.chance(500),
     };
     let broker_epoch = image.broker(broker_id)?.epoch;
     Some((AlterPartition { broker_id, broker_epoch, partitions: vec![wanted] }, partition))

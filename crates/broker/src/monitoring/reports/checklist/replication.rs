@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stream_admin::checklist::Verdict;
 use stream_config::FlushPolicy;
-use stream_metadata::config_def::{effective_topic_config, min_insync_replicas};
+use stream_metadata::config_def::{MinInsyncReplicas, default_replication_factor, effective_topic_config};
 use stream_metadata::{MetadataImage, PartitionImage, TopicImage};
 
 use super::{Reporter, or_ok};
@@ -41,11 +41,11 @@ impl Reporter<'_> {
         }
 
         let defaults = [
-            ("default.replication.factor", config.topics.default_replication_factor),
-            ("offsets.topic.replication.factor", config.offsets.replication_factor),
-            ("transaction.state.log.replication.factor", config.transactions.replication_factor),
+            ("default.replication.factor", default_replication_factor(image, &self.broker.static_config)),
+            ("offsets.topic.replication.factor", config.offsets.replication_factor.into()),
+            ("transaction.state.log.replication.factor", config.transactions.replication_factor.into()),
         ];
-        for (key, factor) in defaults.into_iter().filter(|(_, factor)| *factor < ADVISED as i16) {
+        for (key, factor) in defaults.into_iter().filter(|(_, factor)| *factor < ADVISED as i64) {
             found.push(Verdict::warning(format!("{key} is {factor}"), format!("set {key}={ADVISED} on every node")));
         }
 
@@ -72,25 +72,43 @@ impl Reporter<'_> {
         }
 
         let static_config = &self.broker.static_config;
-        let default = static_config.effective_number(image, "min.insync.replicas").unwrap_or(1);
-        let default_replicas = i64::from(self.broker.config.topics.default_replication_factor).max(ADVISED as i64);
+        let default_replicas =
+            usize::try_from(default_replication_factor(image, static_config)).unwrap_or(1).max(ADVISED);
+        // A topic that does not exist has the defaults.
+        let default = MinInsyncReplicas::of(image, static_config, "").for_replicas(default_replicas);
+        let is_default_wrong = !(2..default_replicas).contains(&default);
+
         let mut found = Vec::new();
-        if !(2..default_replicas).contains(&default) {
+        if is_default_wrong {
             let effect = if default < 2 { TOO_LOW } else { TOO_HIGH };
             found.push(Verdict::warning(format!("the default min.insync.replicas is {default}, {effect}"), OF_DEFAULT));
         }
 
         // A wrong default is the one finding for all topics that have its value.
-        let is_default_wrong = !found.is_empty();
-        let min_isr = |topic: &TopicImage| {
-            let value = min_insync_replicas(image, static_config, &topic.name);
-            (!is_default_wrong || value as i64 != default).then_some(value)
+        let any_partition = |topic: &TopicImage, is_wrong: &dyn Fn(usize, usize) -> bool| {
+            let min_isr = MinInsyncReplicas::of(image, static_config, &topic.name);
+            topic.partitions.values().any(|partition| {
+                let value = min_isr.for_partition(partition);
+                !(is_default_wrong && value == default) && is_wrong(value, partition.replication_factor())
+            })
         };
-        if let Some(topics) = self.topics_where(image, |topic| min_isr(topic) == Some(1)) {
+
+        // Without a value, it takes a third replica to raise the minimum, and the item `replicas` asks for that.
+        let is_set_to_one = |topic: &TopicImage| {
+            MinInsyncReplicas::of(image, static_config, &topic.name).configured.is_some()
+                && any_partition(topic, &|min_isr, _| min_isr == 1)
+        };
+        if let Some(topics) = self.topics_where(image, is_set_to_one) {
             found.push(Verdict::warning(format!("min.insync.replicas is 1 in {topics}, {TOO_LOW}"), OF_TOPIC));
         }
-        if let Some(topics) = self.topics_where(image, |it| min_isr(it) >= Some(fewest_replicas(it).max(ADVISED))) {
-            found.push(Verdict::warning(format!("every replica must be in sync in {topics}, {TOO_HIGH}"), OF_TOPIC));
+
+        // With two replicas, no minimum both keeps two copies and lets one fail.
+        let three_replicas = format!("hanzo-stream cluster reassign --replication-factor {ADVISED} --topic TOPIC");
+        for (counts, remedy) in [(2..ADVISED, &*three_replicas), (ADVISED..usize::MAX, OF_TOPIC)] {
+            let needs_all = |min_isr, replicas| counts.contains(&replicas) && min_isr >= replicas;
+            if let Some(topics) = self.topics_where(image, |topic| any_partition(topic, &needs_all)) {
+                found.push(Verdict::warning(format!("every replica must be in sync in {topics}, {TOO_HIGH}"), remedy));
+            }
         }
 
         found.extend(self.unclean_elections(image));
@@ -149,8 +167,6 @@ impl Reporter<'_> {
     }
 }
 
-/// Replicas that are still being added do not count.
 fn fewest_replicas(topic: &TopicImage) -> usize {
-    let counts = topic.partitions.values().map(|it| it.replicas.len().saturating_sub(it.adding_replicas.len()));
-    counts.min().unwrap_or(0)
+    topic.lowest_replication_factor().unwrap_or(0)
 }

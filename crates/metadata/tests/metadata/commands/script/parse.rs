@@ -132,11 +132,13 @@ fn level(words: &[&str]) -> FeatureUpdate {
     FeatureUpdate { name: name.to_owned(), level: number(level), may_lower: words.get(1) == Some(&"lower") }
 }
 
-/// `BROKER BROKER-EPOCH PARTITION=LEADER-EPOCH/PARTITION-EPOCH:NODE,NODE...`..., where `NODE@BROKER-EPOCH` joins. A final `!NODE` is incomplete.
+/// `BROKER BROKER-EPOCH PARTITION=LEADER-EPOCH/PARTITION-EPOCH:NODE,NODE...`..., where `NODE@BROKER-EPOCH` joins. A final `!NODE` is incomplete,
+/// and a final `+synced` ends a reassignment.
 fn isr(words: &[&str], image: &MetadataImage) -> AlterPartition {
     let wanted = |word: &&str| {
         let (name, rest) = word.split_once('=').expect("partition=epochs:nodes");
         let (epochs, isr) = rest.split_once(':').expect("epochs:nodes");
+        let (isr, ends_reassignment) = isr.strip_suffix("+synced").map_or((isr, false), |isr| (isr, true));
         let (isr, incomplete) = isr.split_once('!').map_or((isr, None), |(isr, id)| (isr, Some(node(id))));
         let (leader_epoch, partition_epoch) = epochs.split_once('/').expect("leader epoch/partition epoch");
         let partition = partition(name);
@@ -147,6 +149,7 @@ fn isr(words: &[&str], image: &MetadataImage) -> AlterPartition {
             partition_epoch: PartitionEpoch(number(partition_epoch)),
             isr: isr.split(',').map(|word| node(word.split('@').next().expect("a node"))).collect(),
             incomplete,
+            ends_reassignment,
             joining: isr
                 .split(',')
                 .filter_map(|word| word.split_once('@'))
@@ -344,14 +347,22 @@ fn offline(words: &[&str], image: &MetadataImage) -> OfflineLogDirs {
     OfflineLogDirs { broker_id: node(words[0]), broker_epoch: number(words[1]), failed }
 }
 
-/// Broker, its epoch, then partitions.
+/// Broker, its epoch, then partitions, and perhaps `to=SUCCESSOR`.
 fn aside(words: &[&str], image: &MetadataImage, has_records: bool) -> StepAside {
     let wanted = |word: &&str| {
         let partition = partition(word);
         (image.topic(&partition.topic).map_or(Uuid::ZERO, |topic| topic.id), partition.partition)
     };
-    let partitions = words[2..].iter().map(wanted).collect();
-    StepAside { broker_id: node(words[0]), broker_epoch: number(words[1]), has_records, partitions, unserved: None }
+    let partitions = words[2..].iter().filter(|word| !word.starts_with("to=")).map(wanted).collect();
+    let successor = words.iter().find_map(|word| word.strip_prefix("to=")).map(node);
+    StepAside {
+        broker_id: node(words[0]),
+        broker_epoch: number(words[1]),
+        has_records,
+        partitions,
+        unserved: None,
+        successor,
+    }
 }
 
 fn partition(word: &str) -> TopicPartition {
