@@ -1,6 +1,8 @@
 //! Nodes go down and return. The step says what comes before, how they stop, what is damaged meanwhile, and how they
 //! start. Everything but the stop itself happens to one of them, the *victim*.
 
+use std::path::Path;
+
 use stream_disk::memory::Loss;
 use stream_sim::random::Random;
 
@@ -93,6 +95,9 @@ impl Run {
         if step.has(Stop) {
             return cluster.stop(down).await;
         }
+        if step.cuts_power_of_several() && random.chance(600) {
+            return self.cut_power_before_syncs(step, down, random).await;
+        }
 
         let midway = self.pause_midway(down[0], 8, random);
         if step.has(InterruptedStop) {
@@ -106,6 +111,19 @@ impl Run {
         }
         let loss = *random.pick(&[Loss::Random, Loss::Everything]);
         self.end_process(down, step.has(PowerLoss).then_some(loss)).await;
+    }
+
+    /// Syncs are so quick here that a power loss rarely falls between one and an acknowledgement that came too early. So they are held first.
+    async fn cut_power_before_syncs(&self, step: &Step, down: &[i32], random: &mut Random) {
+        // What only a lost disk has synced is gone too.
+        let held = if step.has(LostDisk) { &down[1..] } else { down };
+        let is_sync_of_records = |operation, path: &Path, is_done: bool| {
+            operation == Operation::Sync && !is_done && !path.to_string_lossy().contains("hanzo-metadata")
+        };
+        let _pauses: Vec<Pause> = held.iter().map(|node| self.cluster.pause_disk(*node, is_sync_of_records)).collect();
+
+        sleep_ms(random.between(100, 500)).await;
+        self.end_process(down, Some(Loss::Everything)).await;
     }
 
     async fn stay_down(&self, step: &Step, down: &[i32], random: &mut Random) {
