@@ -244,8 +244,8 @@ LOADS = {
     "start": Load("start", "One broker, empty data directory", None, Setup()),
     "idle-200": unpublished(Load("latency", "Beside 200 idle partitions", partial(beside_idle, 200), CLUSTER, has_kafka=False)),
     "idle-2000": unpublished(Load("latency", "Beside 2,000 idle partitions", partial(beside_idle, 2000), CLUSTER, has_kafka=False)),
-    "cluster": Load("produce", "Three brokers, one producer", FLAT, CLUSTER),
+    "cluster": unpublished(Load("produce", "Three brokers, one producer", FLAT, CLUSTER)),
     "cluster-large": unpublished(Load("produce", "Three brokers, 1 MB batches", large_batches, CLUSTER)),
-    "disk-cluster": Load("disk", "Three brokers, 5,000 events/s", partial(steady, RATE), CLUSTER, length=3),
+    "disk-cluster": unpublished(Load("disk", "Three brokers, 5,000 events/s", partial(steady, RATE), CLUSTER, length=3)),
 }
 PUBLISHED = [name for name, load in LOADS.items() if load.is_published]
