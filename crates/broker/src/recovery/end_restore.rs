@@ -57,7 +57,7 @@ pub(super) async fn run(
         reader.set_high_watermark(reader.log_end());
         if has_lost_disk && reader.log_end().get() > 0 {
             // Their last batches may be among what is lost.
-            log.forget_producers()?;
+            log.mark_restored()?;
             log.restore_append_times(now, append_times).map_err(LogError::from)?;
             tracing::info!(partition = %partition.id, "the lost log is restored from its backup, up to offset {}", reader.log_end());
         }

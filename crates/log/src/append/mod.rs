@@ -267,7 +267,7 @@ impl Log {
 
         // A retry gets the offsets of the original, which makes the producer idempotent (KIP-98).
         if origin == AppendOrigin::Client
-            && let Verdict::Duplicate(first) = self.reader.producers.lock().check(&header, guard)?
+            && let Verdict::Duplicate(first) = self.reader.check_producer(&header, guard)?
         {
             return Ok(Appended {
                 first_offset: first.base_offset,

@@ -234,10 +234,9 @@ impl Derivation {
         self.is_complete().then(|| self.producers.to_snapshot(&self.transactions.unreplicated()))
     }
 
-    /// Drops what a restore or a promotion has forgotten, and marks what an older release has abandoned.
+    /// Drops what a promotion has forgotten, and marks what an older release has abandoned.
     pub(crate) fn finish(&mut self) {
         self.producers.forget_if_promoted(self.end);
         self.producers.abandon_before(self.source.abandoned_end);
-        self.producers.forget_before(self.source.listing.restored_at);
     }
 }

@@ -82,7 +82,7 @@ impl LogReader {
     /// The log as it is now.
     pub(crate) fn source(&self, now: WallMillis) -> Result<Source, LogError> {
         // The restore point in memory may not be saved yet.
-        let restored_at = self.restore_point().map_or(Offset::ZERO, |point| point.offset);
+        let restored_at = self.restored_end();
         let listing = Listing { restored_at, ..Listing::read(&*self.disk, &self.dir())? };
         let (still_open, last_abandoned, producer_bytes_max) = {
             let producers = self.producers.lock();

@@ -1,9 +1,9 @@
 //! May a producer's batch be appended?
 
 use stream_codec::batch::{BatchHeader, Marker};
-use stream_types::Sequence;
+use stream_types::{Offset, Sequence};
 
-use super::{BatchRecord, Producers, VerificationGuard};
+use super::{BatchRecord, Entry, Producers, VerificationGuard};
 use crate::error::AppendError;
 
 /// What becomes of a batch that a producer sent.
@@ -16,8 +16,14 @@ pub(crate) enum Verdict {
 }
 
 impl Producers {
-    /// Compares a batch with what its producer sent before. A transactional batch needs a valid guard.
-    pub(crate) fn check(&self, header: &BatchHeader, guard: Option<VerificationGuard>) -> Result<Verdict, AppendError> {
+    /// Compares a batch with what its producer sent before. A transactional batch needs a valid guard. The batches below
+    /// `restored_end` come from a backup.
+    pub(crate) fn check(
+        &self,
+        header: &BatchHeader,
+        guard: Option<VerificationGuard>,
+        restored_end: Offset,
+    ) -> Result<Verdict, AppendError> {
         if !header.has_producer_id() {
             return Ok(Verdict::Append);
         }
@@ -41,6 +47,13 @@ impl Producers {
         } else if let Some(open) = open.filter(|open| !open.is_abandoned) {
             return Err(AppendError::TransactionOpen { producer_id, first_offset: open.first_offset });
         }
+
+        // The backup may lack any number of this producer's batches and epochs. Only a step back is still wrong.
+        let is_not_behind = |entry: &Entry| {
+            header.producer_epoch > entry.epoch || entry.last_sequence().plus(1).lead_over(header.base_sequence) == 0
+        };
+        let entry = entry.filter(|entry| !(entry.is_idle_since(restored_end) && is_not_behind(entry)));
+
         // A transaction that is open has had its first batch, even if a loss has taken the sequences.
         let first = guard.filter(|guard| guard.bumps_epoch && open.is_none()).map(|_| Sequence(0));
         let Some(expected) = entry.and_then(|entry| entry.next_sequence(header.producer_epoch)).or(first) else {
@@ -95,10 +108,9 @@ impl Producers {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Entry;
     use super::*;
     use stream_codec::batch::BatchBuilder;
-    use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis};
+    use stream_types::{ProducerEpoch, ProducerId, WallMillis};
 
     fn header(epoch: i16, sequence: i32, count: i32, offset: i64) -> BatchHeader {
         let mut builder = BatchBuilder::new().base_offset(Offset(offset)).producer(
@@ -117,7 +129,7 @@ mod tests {
         let mut offset = 0;
         for (epoch, sequence, count) in batches {
             let header = header(*epoch, *sequence, *count, offset);
-            assert_eq!(producers.check(&header, None).expect("accepted"), Verdict::Append);
+            assert_eq!(producers.check(&header, None, Offset::ZERO).expect("accepted"), Verdict::Append);
             producers.apply(&header, None, WallMillis(0));
             offset += i64::from(*count);
         }
@@ -125,7 +137,7 @@ mod tests {
     }
 
     fn answer(producers: &Producers, epoch: i16, sequence: i32, count: i32) -> String {
-        match producers.check(&header(epoch, sequence, count, 1000), None) {
+        match producers.check(&header(epoch, sequence, count, 1000), None, Offset::ZERO) {
             Ok(Verdict::Append) => "append".to_owned(),
             Ok(Verdict::Duplicate(batch)) => format!("duplicate {}", batch.base_offset),
             Err(AppendError::OutOfOrderSequence { expected, .. }) => format!("expected {expected}"),

@@ -22,4 +22,12 @@ impl Producers {
             self.forget_all_but_open();
         }
     }
+
+    fn forget_before(&mut self, offset: Offset) {
+        let ids: Vec<_> =
+            self.entries.iter().filter(|(_, entry)| entry.is_idle_since(offset)).map(|(id, _)| id).collect();
+        for id in ids {
+            self.entries.set(id, None);
+        }
+    }
 }

@@ -1,8 +1,8 @@
-//! A log that was restored from a backup forgets its producers' sequences: running producers are further than the
-//! backup, and would fail with OUT_OF_ORDER_SEQUENCE_NUMBER. An unknown producer continues with any sequence.
+//! Running producers are further than the backup from which a log was restored, and must not fail with
+//! OUT_OF_ORDER_SEQUENCE_NUMBER. So a producer that has written nothing since may skip sequences with its next batch.
+//! Its restored batches stay known, so that their retries are not stored twice.
 //!
-//! Producer state is derived from batches, so removing snapshots is not enough. The file `<offset>.restored` stays in
-//! the partition's directory, and producers that have written nothing since that offset are dropped.
+//! The file `<offset>.restored` in the partition's directory says where the restored batches end.
 //!
 //! The file contains the [`RestorePoint`]'s epoch; up to release 0.8.0 it is empty. It outlasts a truncation, and may
 //! be beyond the log end, because the same batches usually return. After an unclean election they do not, so:
@@ -15,7 +15,7 @@ use stream_disk::Disk;
 use stream_types::recovery::RestorePoint;
 use stream_types::{LeaderEpoch, Offset};
 
-use super::{Entry, Producers};
+use super::Entry;
 use crate::append::Group;
 use crate::delete::remove_auxiliary;
 use crate::error::{Context, DiskError, LogError};
@@ -39,6 +39,11 @@ impl LogReader {
         self.restore.lock().point
     }
 
+    /// The offset of that point, or 0.
+    pub(crate) fn restored_end(&self) -> Offset {
+        self.restore_point().map_or(Offset::ZERO, |point| point.offset)
+    }
+
     /// Whether [`Log::save_restore_point`] is due.
     pub fn has_unsaved_restore_point(&self) -> bool {
         self.restore.lock().is_unsaved
@@ -46,22 +51,14 @@ impl LogReader {
 }
 
 impl Log {
-    /// Has every later opening of this log forget the sequences written so far. Durable when it returns.
+    /// Lets each producer of the batches so far skip sequences once. Durable when it returns.
     pub fn mark_restored(&self) -> Result<(), LogError> {
         let offset = self.log_end();
         Ok(self.store_restore_point(RestorePoint { last_epoch: self.last_restored_epoch(offset), offset })?)
     }
 
-    /// As [`Log::mark_restored`], for a log that stays open.
-    pub fn forget_producers(&mut self) -> Result<(), LogError> {
-        self.mark_restored()?;
-        let end = self.log_end();
-        self.reader.producers.lock().forget_before(end);
-        Ok(())
-    }
-
-    /// Applies the later of the partition's restore point and this log's own to the producer state. Does not wait for
-    /// the disk: [`Log::save_restore_point`] follows.
+    /// Applies the later of the partition's restore point and this log's own. Does not wait for the disk:
+    /// [`Log::save_restore_point`] follows.
     pub fn set_restore_point(&mut self, assigned: Option<RestorePoint>) {
         let own = self.reader.restore_point();
         let Some(latest) = own.max(assigned) else { return };
@@ -73,9 +70,6 @@ impl Log {
         if own != Some(point) {
             *self.reader.restore.lock() = RestoreState { point: Some(point), is_unsaved: true };
         }
-
-        // Also if the point is the same: a follower that has not reached it yet may be about to lead.
-        self.reader.producers.lock().forget_before(point.offset);
     }
 
     /// Makes the result of [`Log::set_restore_point`] durable.
@@ -109,21 +103,17 @@ impl Log {
         self.reader.restore.lock().point = Some(RestorePoint { last_epoch, offset });
     }
 
-    /// Call it before `group` is written, and after its batches were applied to the producer state.
+    /// Call it before `group` is written.
     pub(crate) fn track_restore_point(&self, group: &Group) -> Result<(), DiskError> {
         let RestoreState { point, is_unsaved } = *self.reader.restore.lock();
         let Some(before) = point.filter(|point| self.log_end() < point.offset) else { return Ok(()) };
 
-        // The file comes first. Otherwise the start after a crash would forget the producers of these batches, and
-        // their retries would be stored twice.
+        // The file comes first. Otherwise the start after a crash would take these batches for restored ones, and let
+        // their producers skip a batch that was rejected.
         let first_later = group.batches.iter().find(|placed| placed.header.partition_leader_epoch > before.last_epoch);
         let offset = first_later.map_or(before.offset, |placed| placed.header.base_offset.min(before.offset));
         if is_unsaved || offset < before.offset {
             self.store_restore_point(RestorePoint { offset, ..before })?;
-        }
-
-        if group.next_offset >= offset {
-            self.reader.producers.lock().forget_before(offset);
         }
         Ok(())
     }
@@ -137,8 +127,8 @@ impl Log {
         let first_later = self.reader.epochs().into_iter().find(|start| start.epoch > point.last_epoch);
         let Some(first_later) = first_later.filter(|start| start.start_offset < point.offset) else { return point };
 
-        // An epoch that seems to begin at the log start may have begun earlier. The producers of its deleted batches
-        // can still retry them.
+        // An epoch that seems to begin at the log start may have begun earlier. Its deleted batches are not
+        // restored ones.
         let mut offset = first_later.start_offset;
         if offset <= self.reader.log_start() {
             offset = offset.min(own.map_or(Offset::ZERO, |own| own.offset));
@@ -161,20 +151,10 @@ impl Log {
     }
 }
 
-impl Producers {
-    /// Drops producers whose last batch is below `offset`, unless they have an open transaction.
-    pub(crate) fn forget_before(&mut self, offset: Offset) {
-        if offset <= Offset::ZERO {
-            return;
-        }
-
-        let is_restored = |entry: &Entry| {
-            entry.transaction.is_none() && entry.last_batch().is_some_and(|batch| batch.last_offset() < offset)
-        };
-        let ids: Vec<_> = self.entries.iter().filter(|(_, entry)| is_restored(entry)).map(|(id, _)| id).collect();
-        for id in ids {
-            self.entries.set(id, None);
-        }
+impl Entry {
+    /// Whether its last batch is below `offset`, and leaves no transaction open.
+    pub(crate) fn is_idle_since(&self, offset: Offset) -> bool {
+        self.transaction.is_none() && self.last_batch().is_some_and(|batch| batch.last_offset() < offset)
     }
 }
 

@@ -18,13 +18,13 @@ use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Uui
 
 use crate::dedup::Published;
 use crate::derive::UnknownState;
-use crate::error::ReadError;
+use crate::error::{AppendError, ReadError};
 use crate::files::leader_epochs::Epochs;
 use crate::files::offset_file::OffsetFile;
 use crate::integrity::dir_health::DirHealth;
 use crate::integrity::extent::Continuity;
 use crate::open::Recovered;
-use crate::producer::{ActiveProducer, Producers, RestoreState, Verdict};
+use crate::producer::{ActiveProducer, Producers, RestoreState, Verdict, VerificationGuard};
 use crate::read::Hint;
 use crate::read::tail_cache::Tail;
 use crate::retention::empty_offsets::EmptyOffsets;
@@ -391,12 +391,22 @@ impl LogReader {
 
     /// Whether a producer's batch was appended before.
     pub fn is_repeat(&self, header: &BatchHeader) -> bool {
-        matches!(self.producers.lock().check(header, None), Ok(Verdict::Duplicate(_)))
+        matches!(self.check_producer(header, None), Ok(Verdict::Duplicate(_)))
     }
 
-    /// What the producer's next batch begins with; `None` where any is right, as of a producer that is not known.
+    pub(crate) fn check_producer(
+        &self,
+        header: &BatchHeader,
+        guard: Option<VerificationGuard>,
+    ) -> Result<Verdict, AppendError> {
+        let restored_end = self.restored_end();
+        self.producers.lock().check(header, guard, restored_end)
+    }
+
+    /// What the producer's next batch begins with; `None` where any is right, as of a producer that is not known, or only from a backup.
     pub fn next_sequence(&self, producer_id: ProducerId, epoch: ProducerEpoch) -> Option<Sequence> {
-        self.producers.lock().get(producer_id)?.next_sequence(epoch)
+        let restored_end = self.restored_end();
+        self.producers.lock().get(producer_id).filter(|entry| !entry.is_idle_since(restored_end))?.next_sequence(epoch)
     }
 
     /// The producers whose state is kept.

@@ -44,7 +44,7 @@ impl Replica {
 
     fn restored() -> Replica {
         let mut replica = Replica::backed_up();
-        replica.log.forget_producers().expect("writes the file");
+        replica.log.mark_restored().expect("writes the file");
         replica
     }
 
@@ -64,16 +64,46 @@ impl Replica {
         self.log = open(&self.disk, self.dir, config(), recovery(false, 0));
     }
 
+    /// The producers that may not skip sequences.
     fn producers(&self) -> Vec<i64> {
-        self.log.reader().active_producers().iter().map(|producer| producer.producer_id.get()).collect()
+        let reader = self.log.reader();
+        let mut producers = reader.active_producers();
+        producers.retain(|producer| reader.next_sequence(producer.producer_id, producer.producer_epoch).is_some());
+        producers.iter().map(|producer| producer.producer_id.get()).collect()
     }
 
-    /// Only these producers are known, both now and after a power loss.
+    /// The offset that a batch with this producer, epoch and sequence gets, unless it is rejected.
+    fn send(&mut self, producer_id: i64, epoch: i16, sequence: i32) -> Option<i64> {
+        let batch = checked(produced(producer_id, epoch, sequence, 1));
+        let appended = self.log.append_one(now(0), LATER_EPOCH, batch, AppendOrigin::Client);
+        appended.ok().map(|appended| appended.first_offset.get())
+    }
+
+    /// Only these producers have to continue their sequences, both now and after a power loss.
     #[track_caller]
     fn assert_producers(&mut self, expected: &[i64]) {
         assert_eq!(self.producers(), expected, "before the restart");
         self.restart();
         assert_eq!(self.producers(), expected, "after the restart");
+    }
+}
+
+#[test]
+fn a_restored_producer_can_retry_its_batch_and_skip_forward_once() {
+    for is_restarted in [false, true] {
+        let mut replica = Replica::backed_up();
+        append(&mut replica.log, produced(3, 0, 50, 1));
+        replica.log.mark_restored().expect("writes the file");
+        if is_restarted {
+            replica.restart();
+        }
+
+        assert_eq!(replica.send(1, 0, 0), Some(1), "a retry of a restored batch");
+        assert_eq!(replica.send(1, 0, 7), Some(4), "the first gap");
+        assert_eq!(replica.send(1, 0, 9), None, "a second gap");
+        assert_eq!(replica.send(1, 0, 8), Some(5));
+        assert_eq!(replica.send(2, 1, 3), Some(6), "an epoch that began after the backup");
+        assert_eq!(replica.send(3, 0, 40), None, "a step back");
     }
 }
 

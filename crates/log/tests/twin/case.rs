@@ -155,7 +155,7 @@ impl Case {
             case.replica.log().sync_now()?;
             // A crash on the way may leave the mark, so the comparison that follows it must allow for both.
             case.twin.accepted_end = case.twin.end;
-            Ok(case.replica.log().forget_producers()?)
+            Ok(case.replica.log().mark_restored()?)
         });
         self.twin.restored_at = self.twin.end;
     }

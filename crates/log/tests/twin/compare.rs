@@ -163,7 +163,7 @@ impl Comparison<'_> {
         let Some(last) = batches.last() else { return };
         let found = log.next_sequence(ProducerId(id), epoch);
         if last.base_offset < twin.restored_at {
-            assert!(found.is_none(), "a sequence outlives a restore: producer {id}");
+            assert!(found.is_none(), "a producer cannot skip sequences after a restore: {id}");
             return;
         }
         let expected = last.last_sequence().plus(1);

@@ -17,7 +17,7 @@ use super::migrate::migrate;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use super::{committed_offsets, evict_members, share_state};
 
-/// Raises the next producer id and the leader epochs, forgets producer sequences, fences transactional producers, evicts the members
+/// Raises the next producer id and the leader epochs, lets producers skip sequences, fences transactional producers, evicts the members
 /// of groups, and lowers committed offsets to the log ends.
 ///
 /// # Errors
@@ -43,7 +43,7 @@ pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), Offl
     let partitions: usize = image.topics().iter().map(|topic| topic.partition_count()).sum();
     node.report(&[
         ("next producer id", format!("{} (was {})", image.next_producer_id(), node.image.next_producer_id())),
-        ("partitions", format!("{partitions}: producer sequences reset, leader epochs raised by {SKIPPED_EPOCHS}")),
+        ("partitions", format!("{partitions}: producers may skip sequences, leader epochs raised by {SKIPPED_EPOCHS}")),
         ("committed offsets", lowered),
         ("transactional ids", fenced),
     ]);

@@ -63,11 +63,9 @@ pub(super) struct PartitionModel {
     pub(super) released_below: i64,
     /// The test has done something to these offsets after which, by the manual, their event ids may be unknown.
     pub(super) unknown_ids: Vec<Range<i64>>,
-    /// The end at the last restore, promotion or refill. A procedure sets this and the next two to `i64::MAX`, because
+    /// The end at the last restore, promotion or refill. A procedure sets this and the next one to `i64::MAX`, because
     /// the model learns only afterwards which records have survived it.
     pub(super) may_forget_producers_below: i64,
-    /// The end at the last restore or promotion.
-    pub(super) must_forget_producers_below: i64,
     /// The end at the last promotion or `topics restore`.
     pub(super) promoted_below: i64,
 }
@@ -225,11 +223,10 @@ impl Model {
         self.partitions.iter_mut().for_each(|model| model.accepted.clear());
     }
 
-    /// The cluster was restored or promoted, which resets producer sequences.
+    /// The cluster was restored or promoted, so its logs may lack what their producers have written.
     pub(super) fn reset_producers(&mut self) {
         for model in &mut self.partitions {
             model.may_forget_producers_below = i64::MAX;
-            model.must_forget_producers_below = i64::MAX;
         }
     }
 
@@ -245,7 +242,6 @@ impl Model {
         for model in &mut self.partitions {
             let end = model.end();
             model.may_forget_producers_below = model.may_forget_producers_below.min(end);
-            model.must_forget_producers_below = model.must_forget_producers_below.min(end);
             model.promoted_below = model.promoted_below.min(end);
         }
     }

@@ -154,10 +154,28 @@ async fn assert_producer_continues(cluster: &Cluster, leader: i32, sequence: i32
         result => Ok(result),
     };
 
-    let offset =
-        retry("the leader responds", produce).await.expect("the sequences from before the restore are forgotten");
+    let offset = retry("the leader responds", produce).await.expect("the producer may skip sequences");
     let retried = retry("the leader responds", produce).await.expect("a retry is accepted");
     assert_eq!(retried, offset, "the retry is stored twice");
+}
+
+#[test]
+fn the_retry_of_a_restored_batch_is_not_stored_again() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = restored_cluster(&scratch, &[1, 2], &[1], "").await;
+        assert_eq!(cluster.produce_batch("orders", 0, &idempotent(0)).await, 0, "after the restore");
+
+        lose_last_batch(&cluster, &scratch, 2).await;
+        cluster.remove_partition(1, "orders-0");
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.produce_batch("orders", 0, &idempotent(2)).await, 1, "after a refill");
+
+        replicate_to(&cluster, &[1, 2]).await;
+        cluster.elect("orders", 0, 2).await;
+        assert_eq!(cluster.produce_batch("orders", 0, &idempotent(2)).await, 1, "on a new replica");
+        assert_producer_continues(&cluster, 2, 4).await;
+    });
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A replica's producers: their epochs, last sequences and open transactions.
 //!
-//! - After `restore`, `topics restore` or a promotion, a replica must have forgotten the earlier sequences.
-//! - After the refill of a sole replica from its backup, it may have forgotten the earlier producers.
+//! - After `topics restore` or a promotion, a replica must have forgotten the earlier sequences.
+//! - After a restore or the refill of a sole replica, the earlier producers are not compared. `restored.rs` has their retries.
 //! - A replica may lack what only deleted batches say, because it may have begun after them. It is never behind them.
 //!
 //! Compaction keeps each producer's last batch, and no run lasts until a producer expires, so these excuse nothing.
@@ -130,14 +130,14 @@ fn compare_transaction(
     Ok(())
 }
 
-/// Running producers are further than a backup or a standby, so an old sequence would get them
+/// Running producers are further than a standby, so an old sequence would get them
 /// OUT_OF_ORDER_SEQUENCE_NUMBER.
 fn check_forgotten(history: &History, model: &PartitionModel, found: &ActiveProducer) -> Result<(), String> {
     let mut batches = history.batches.values().rev();
     let last = batches.find(|batch| batch.producer_id == found.producer_id && !batch.is_marker());
     match last {
-        Some(batch) if batch.base_offset < model.must_forget_producers_below && found.last_sequence != NO_SEQUENCE => {
-            Err(format!("a sequence from before a restore or a promotion is remembered: {found:?} of {batch:?}"))
+        Some(batch) if batch.base_offset < model.promoted_below && found.last_sequence != NO_SEQUENCE => {
+            Err(format!("a sequence from before a promotion is remembered: {found:?} of {batch:?}"))
         }
         _ => Ok(()),
     }
