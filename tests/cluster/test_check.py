@@ -100,6 +100,37 @@ def test_a_secured_cluster_passes_and_names_only_what_the_caller_may_describe(ow
     assert "payroll" not in str(items)
 
 
+def test_a_topic_that_opts_out_of_the_backup_is_named(own_production, tmp_path):
+    cluster = own_production({**Directory(tmp_path / "store").settings(), "hanzo.backup.continuous": "true"})
+    cluster.start()
+    cluster.create_topic("billing_events")
+
+    def backup(**options) -> dict:
+        return check(cluster, **options)["backup"]
+
+    def status_line() -> str:
+        return json.loads(cluster.command("cluster", "status", "--output", "json"))["backup"]
+
+    wait_for(lambda: backup()["state"] == "ok", 90, backup, every=0.5)
+    cluster.command("configs", "alter", "--topic", "billing_events", "--set", "hanzo.backup.enable=false")
+    item = backup()
+    assert item["state"] == "warning"
+    assert "up to date" not in str(item)
+    [finding] = [finding for finding in item["findings"] if finding["state"] == "warning"]
+    assert finding["message"].startswith("hanzo.backup.enable is false in topic billing_events,")
+    exception = "apart from 1 topic with hanzo.backup.enable=false, the object store has every record"
+    wait_for(lambda: exception in status_line(), 60, status_line, every=0.5)
+
+    user = cluster.new_user()
+    cluster.allow(user, "--cluster", "--operation", "Describe", "--operation", "DescribeConfigs")
+    items = check(cluster, user=user)
+    assert "hanzo.backup.enable is false in topics that you may not describe" in str(items["backup"])
+    assert "billing_events" not in str(items)
+
+    cluster.command(*finding["remedy"].replace("TOPIC", "billing_events").split()[1:])
+    wait_for(lambda: backup()["state"] == "ok", 90, backup, every=0.5)
+
+
 def test_a_single_broker_must_fsync_and_keep_its_backup_on_another_disk(own_cluster, tmp_path):
     settings = {**Directory(tmp_path / "store").settings(), "hanzo.backup.continuous": "true", "hanzo.flush.policy": "never"}
     cluster = own_cluster(count=1, settings=settings)

@@ -10,7 +10,7 @@ use stream_store_logic::backup::Contents;
 use stream_types::ProblemKind;
 
 use crate::broker::Broker;
-use crate::features::store::backup::age_text;
+use crate::features::store::backup::{age_text, empty_topics};
 use crate::features::store::last_restore::LastRestore;
 
 /// A backup is overdue after this many intervals, and at least after [`OVERDUE_MIN`].
@@ -63,13 +63,19 @@ fn lag_finding(broker: &Broker, image: &MetadataImage, interval: Duration, age_m
     let is_backed_up = |topic: &str| broker.store.contents(image, topic) != Contents::Bounds;
     let cause = if behind >= SLOW_LINK_LAG_MIN { slow_link(broker, is_backed_up) } else { None };
 
+    let exception = match empty_topics(image, &broker.static_config, true).len() {
+        0 => String::new(),
+        1 => "apart from 1 topic with hanzo.backup.enable=false, ".to_owned(),
+        count => format!("apart from {count} topics with hanzo.backup.enable=false, "),
+    };
     let message = match lag.known() {
         Some(lag) if lag < BEHIND_MIN && has_damage => format!(
-            "broker {node}: objects are missing or damaged, although it has uploaded every record that is older than {:.1} s",
+            "broker {node}: objects are missing or damaged, although {exception}it has uploaded every record that is older than {:.1} s",
             lag.as_secs_f64()
         ),
         Some(lag) if lag < BEHIND_MIN && cause.is_none() => {
-            format!("broker {node}: the object store has every record that is older than {:.1} s", lag.as_secs_f64())
+            let seconds = lag.as_secs_f64();
+            format!("broker {node}: {exception}the object store has every record that is older than {seconds:.1} s")
         }
         Some(lag) => format!(
             "broker {node}: the object store may lack the records of the last {}",

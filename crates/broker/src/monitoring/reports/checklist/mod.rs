@@ -38,7 +38,7 @@ impl Reporter<'_> {
             Item::Replicas => self.check_replicas(image),
             Item::MinIsr => self.check_min_isr(image),
             Item::Racks => vec![self.check_racks(image)],
-            Item::Backup => vec![storage::backup(broker, image)],
+            Item::Backup => self.check_backup(image),
             Item::Retention => self.check_retention(&usages),
             Item::DiskForecast => self.check_forecast(&usages),
             Item::Certificates => vec![security::certificates(broker)],

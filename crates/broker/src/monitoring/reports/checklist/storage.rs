@@ -13,6 +13,7 @@ use stream_store::StoreUrl;
 
 use super::{Reporter, or_ok};
 use crate::broker::Broker;
+use crate::features::store::backup::empty_topics;
 use crate::monitoring::disk_usage::{TopicUsage, local_limits};
 use crate::monitoring::health;
 use crate::monitoring::reports::retention_advice::disk_limit;
@@ -20,7 +21,7 @@ use crate::telemetry::history::DiskPeriod;
 
 const FIT_REMEDY: &str = "enlarge the volume, or lower the retention (docs/production.md#disk)";
 
-pub(super) fn backup(broker: &Broker, image: &MetadataImage) -> Verdict {
+fn backup(broker: &Broker, image: &MetadataImage) -> Verdict {
     if broker.config.backup_tail_interval.is_none() {
         let has_checkpoints = broker.config.backup_interval.is_some();
         let message =
@@ -63,6 +64,21 @@ fn log_dir_beside_store(config: &ServerConfig) -> Option<&PathBuf> {
 }
 
 impl Reporter<'_> {
+    pub(super) fn check_backup(self, image: &MetadataImage) -> Vec<Verdict> {
+        let mut found = vec![backup(self.broker, image)];
+
+        // A continuous backup lacks exactly the topics that opt out.
+        let opted_out = empty_topics(image, &self.broker.static_config, true);
+        if let Some(topics) = self.name_topics(opted_out.iter().map(String::as_str)) {
+            found.retain(|verdict| verdict.state != State::Ok);
+            found.push(Verdict::warning(
+                format!("hanzo.backup.enable is false in {topics}, so a restore returns only their tiered records"),
+                "hanzo-stream configs alter --topic TOPIC --set hanzo.backup.enable=true",
+            ));
+        }
+        found
+    }
+
     pub(super) fn check_retention(self, usages: &[TopicUsage]) -> Vec<Verdict> {
         let broker = self.broker;
         let mut found = Vec::new();
