@@ -90,7 +90,7 @@ def test_a_secured_cluster_passes_and_names_only_what_the_caller_may_describe(ow
     cluster.allow(user, "--cluster", "--operation", "Describe")
     denied = {"state": "unknown", "message": "this needs DescribeConfigs on the cluster", "remedy": None}
     for name, item in check(cluster, user=user).items():
-        assert name in ("reachable", "health") or item["findings"] == [denied]
+        assert name in ("reachable", "registry", "health") or item["findings"] == [denied]
 
     cluster.allow(user, "--cluster", "--operation", "DescribeConfigs")
     cluster.allow(user, "--topic", "strict", "--operation", "Describe")
@@ -140,6 +140,15 @@ def test_a_single_broker_must_fsync_and_keep_its_backup_on_another_disk(own_clus
     assert {"replicas", "backup"} <= having("warning", items)
     assert "hanzo.flush.policy=never" in str(items["replicas"])
     assert "the backup is on the file system of" in str(items["backup"])
+
+
+def test_the_registry_of_every_broker_is_tested_if_the_client_names_none(own_cluster):
+    cluster = own_cluster()
+    cluster.start()
+
+    [finding] = check(cluster)["registry"]["findings"]
+    assert finding["state"] == "ok"
+    assert [broker.registry for broker in cluster.brokers.values() if broker.registry not in finding["message"]] == []
 
 
 def test_a_ca_that_expires_before_its_certificates_is_named(own_cluster, tmp_path):

@@ -10,6 +10,7 @@ import pytest
 from lib.broker import wait_for
 from lib.certificates import replace_file
 from lib.console_cluster import api
+from lib.ports import free_port
 from lib.production import ADMIN, ProductionCluster, password
 
 pytestmark = pytest.mark.timeout(400)
@@ -84,6 +85,29 @@ def test_a_broker_that_clients_cannot_use_is_named_with_its_address(cluster):
     key = "listener.name.clients.plain.sasl.jaas.config"
     relaunch(cluster, {"advertised.listeners": advertised, key: last.settings[key].replace(password(ADMIN), "another-one")})
     wait_for_failures(cluster, {"reachable": f"broker 4: {address}: PLAIN authentication failed", "health": "of broker 4"})
+
+
+def test_every_address_of_the_registry_in_the_client_file_must_serve(cluster, own_broker):
+    file = cluster.properties()
+    login = file.read_text()
+    serving, closed = cluster.registry_url(1), f"https://{cluster.brokers[1].host}:{free_port()}"
+
+    # A client would fall back from a closed address to the next one, and never try a later one.
+    for urls in (closed, f"{closed},{serving}", f"{serving},{closed}"):
+        file.write_text(f"{login}schema.registry.url={urls}\n")
+        wait_for_failures(cluster, {"registry": f"schema registry {closed}: cannot connect"})
+    wait_for_failures(cluster, {}, skip=f"{UNMET},registry")
+
+    file.write_text(f"{login}schema.registry.url={serving}\nbasic.auth.user.info=alice:another-one\n")
+    wait_for(lambda: "(error 401" in failures(cluster).get("registry", ""), 90, lambda: failures(cluster))
+
+    other = own_broker({"hanzo.cluster.id": "other"})
+    other.start()
+    file.write_text(f"{login}schema.registry.url={other.registry}\n")
+    wait_for_failures(cluster, {"registry": f"{other.registry} belongs to cluster other"})
+
+    file.write_text(f"{login}schema.registry.url={serving},{cluster.registry_url(4)}\n")
+    wait_for_failures(cluster, {})
 
 
 def test_settings_that_differ_are_named_with_their_brokers(cluster):

@@ -27,6 +27,8 @@ pub enum Item {
     Metrics,
     /// Only a client can test it.
     Reachable,
+    /// The schema registry, at the addresses that this client would use.
+    Registry,
     /// The problems of `cluster status`, which its client collects.
     Health,
     Settings,
@@ -63,7 +65,7 @@ pub type Checklists = BTreeMap<i32, Result<Checklist, String>>;
 
 impl Item {
     /// In the order in which they are shown.
-    pub const ALL: [Item; 15] = [
+    pub const ALL: [Item; 16] = [
         Item::Logins,
         Item::Tls,
         Item::Acls,
@@ -76,6 +78,7 @@ impl Item {
         Item::Certificates,
         Item::Metrics,
         Item::Reachable,
+        Item::Registry,
         Item::Health,
         Item::Settings,
         Item::Restart,
@@ -83,7 +86,7 @@ impl Item {
 
     /// Those on which brokers give verdicts.
     pub fn of_brokers() -> impl Iterator<Item = Item> {
-        Item::ALL.into_iter().filter(|item| !matches!(item, Item::Reachable | Item::Health))
+        Item::ALL.into_iter().filter(|item| !matches!(item, Item::Reachable | Item::Registry | Item::Health))
     }
 
     /// As `--skip` takes it.
@@ -101,6 +104,7 @@ impl Item {
             Item::Certificates => "certificates",
             Item::Metrics => "metrics",
             Item::Reachable => "reachable",
+            Item::Registry => "registry",
             Item::Health => "health",
             Item::Settings => "settings",
             Item::Restart => "restart",

@@ -87,6 +87,19 @@ pub(crate) fn is_named(named: Option<&str>, connection: &ConnectionArguments) ->
     Ok(place(named, &properties, std::env::var(VARIABLE).ok().as_deref()).1 != BY_DEFAULT)
 }
 
+/// Each address that the client properties or the environment name. Empty if they name none.
+pub(crate) fn named_urls(connection: &ConnectionArguments) -> Result<Vec<String>, CliError> {
+    let file = profile::properties_file(connection.command_config.as_deref(), connection.profile.as_deref())?;
+    let properties = file.as_deref().map(registry_properties).transpose()?.unwrap_or_default();
+    let variable = std::env::var(VARIABLE).ok();
+
+    let (urls, given_by) = place(None, &properties, variable.as_deref());
+    if given_by == BY_DEFAULT {
+        return Ok(Vec::new());
+    }
+    Ok(urls.split(',').map(str::trim).filter(|url| !url.is_empty()).map(str::to_owned).collect())
+}
+
 /// Where the registry is, and who says so.
 fn place<'a>(
     named: Option<&'a str>,

@@ -13,7 +13,7 @@ use stream_types::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::status;
+use super::{check_registry, status};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::output::{escaped, print, print_json};
@@ -59,7 +59,7 @@ pub(crate) async fn run(arguments: CheckArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     let began = Instant::now();
     let results = loop {
-        let results = collect(&client, &arguments.skip).await;
+        let results = Box::pin(collect(&client, &arguments)).await;
         let has_passed = results.as_ref().is_ok_and(|results| results.failed().is_empty());
         if has_passed || began.elapsed() >= arguments.wait.unwrap_or_default() {
             break results?;
@@ -81,13 +81,21 @@ pub(crate) async fn run(arguments: CheckArguments) -> Result<(), CliError> {
     Err(CliError::Local { tried: "checking the cluster".into(), reason, closed_pipe: false })
 }
 
-async fn collect(client: &Client, skipped: &[String]) -> Result<Results, CliError> {
+async fn collect(client: &Client, arguments: &CheckArguments) -> Result<Results, CliError> {
+    let CheckArguments { skip, connection, .. } = arguments;
     let cluster = client.describe_cluster().await.tried(|| "checking the cluster".to_owned())?;
-    let skipped: Vec<Item> = Item::ALL.into_iter().filter(|item| skipped.iter().any(|it| it == item.name())).collect();
+    let skipped: Vec<Item> = Item::ALL.into_iter().filter(|item| skip.iter().any(|it| it == item.name())).collect();
     let is_wanted = |item| !skipped.contains(&item);
 
-    let (logins, checklists, health) = tokio::join!(
+    let (logins, registry, checklists, health) = tokio::join!(
         async { if is_wanted(Item::Reachable) { log_in_to_all(client, &cluster).await } else { Vec::new() } },
+        async {
+            if is_wanted(Item::Registry) {
+                check_registry::verdicts(client, &cluster, connection).await
+            } else {
+                Vec::new()
+            }
+        },
         request_checklists(client, &cluster),
         async { if is_wanted(Item::Health) { status::health(client, &skipped).await } else { Vec::new() } },
     );
@@ -96,6 +104,7 @@ async fn collect(client: &Client, skipped: &[String]) -> Result<Results, CliErro
     let verdicts = |item: Item| match (item, &checklists) {
         _ if !is_wanted(item) => Vec::new(),
         (Item::Reachable, _) => reachable(&logins),
+        (Item::Registry, _) => registry.clone(),
         (Item::Health, _) => health.clone(),
         (_, Ok(checklists)) => item.combine(checklists),
         (_, Err(reason)) => vec![Verdict::unknown(reason)],

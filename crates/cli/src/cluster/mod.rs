@@ -4,6 +4,7 @@ mod accept_loss;
 mod brokers;
 mod bundle;
 mod check;
+mod check_registry;
 mod elect_leaders;
 mod log_dirs;
 mod quorum;

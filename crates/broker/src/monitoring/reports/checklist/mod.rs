@@ -45,7 +45,7 @@ impl Reporter<'_> {
             Item::Metrics => vec![metrics(broker)],
             Item::Settings => settings::values(broker, image),
             Item::Restart => restart::check(broker),
-            Item::Reachable | Item::Health => Vec::new(),
+            Item::Reachable | Item::Registry | Item::Health => Vec::new(),
         };
         items.map(|item| (item.name().to_owned(), verdicts(item))).collect()
     }
