@@ -7,9 +7,10 @@ import subprocess
 
 import pytest
 
-from lib.broker import wait_for
+from lib.broker import HanzoStream, wait_for
 from lib.certificates import replace_file
 from lib.console_cluster import api
+from lib.hosts import Hosts
 from lib.ports import free_port
 from lib.production import ADMIN, ProductionCluster, password
 
@@ -132,6 +133,73 @@ def test_a_wrong_address_of_a_voter_fails_before_that_voter_must_lead(cluster):
     wait_for(lambda: f"voter {follower} in controller.quorum.voters is" in failures(cluster).get("settings", ""), 90, last.log_tail)
 
 
+def test_voters_that_a_broker_cannot_reach_fail_before_one_of_them_is_elected(cluster):
+    last = cluster.brokers[4]
+    correct = last.settings["controller.quorum.voters"]
+    closed = {follower: f"{last.host}:{free_port()}" for follower in {1, 2, 3} - {cluster.controller()}}
+    voters = [f"{number}@{closed[number]}" if number in closed else voter for number, voter in enumerate(correct.split(","), 1)]
+    relaunch(cluster, {"controller.quorum.voters": ",".join(voters)})
+
+    expected = [f"broker 4: cannot reach voter {follower}: cannot connect to {address}" for follower, address in closed.items()]
+
+    def names_both() -> bool:
+        found = failures(cluster).get("voters", "")
+        return all(text in found for text in expected)
+
+    wait_for(names_both, 90, lambda: failures(cluster), every=0.5)
+    rows = [row for row in api(cluster, 2).get("/cluster/checklist")["findings"] if row["item"] == "voters"]
+    assert [row["state"] for row in rows] == ["warning", "warning"]
+
+    relaunch(cluster, {"controller.quorum.voters": correct})
+    wait_for_failures(cluster, {})
+
+
+class DedicatedController(HanzoStream):
+    """It has no listener for clients, so its log shows when it is ready."""
+
+    def start(self) -> float:
+        self.launch()
+        wait_for(lambda: any("ready: 0 partitions" in line for line in self.log_lines()), 60, self.log_tail)
+        return 0.0
+
+
+def test_a_cut_link_to_a_dedicated_controller_fails_although_the_settings_agree(own_cluster):
+    with Hosts(4) as hosts:
+        cluster = own_cluster(count=4, hosts=hosts, kind=lambda number: DedicatedController if number <= 3 else HanzoStream)
+        voters = ",".join(cluster.brokers[1].settings["controller.quorum.voters"].split(",")[:3])
+        for number, node in cluster.brokers.items():
+            node.settings["controller.quorum.voters"] = voters
+            if number <= 3:
+                listeners = f"CONTROLLER://{node.host}:{node.controller_port}"
+                node.settings |= {"process.roles": "controller", "listeners": listeners, "advertised.listeners": ""}
+            else:
+                node.settings |= {"process.roles": "broker", "listeners": f"PLAINTEXT://{node.bootstrap}"}
+        cluster.start()
+
+        def findings() -> str:
+            items = json.loads(cluster.run("cluster", "check", "--output", "json", broker=4).stdout)["items"]
+            [found] = [item["findings"] for item in items if item["name"] == "voters"]
+            return "\n".join(f"{finding['state']}: {finding['message']}" for finding in found)
+
+        def wait_for_finding(text: str) -> None:
+            wait_for(lambda: text in findings(), 90, findings, every=0.5)
+
+        wait_for_finding("ok: every node can connect to every voter")
+        leader = int(cluster.command("cluster", "quorum", broker=4).split()[1].strip(","))
+        first, second = sorted({1, 2, 3} - {leader})
+
+        hosts.cut(4, first)
+        wait_for_finding(f"warning: cannot reach voter {first}: ")
+        hosts.mend(4, first)
+
+        hosts.cut(first, second)
+        wait_for_finding(f"warning: controller {first} cannot reach voter {second}: ")
+        hosts.mend(first, second)
+
+        wait_for_finding("ok: every node can connect to every voter")
+        cluster.stop()
+
+
 def test_server_check_refuses_the_data_of_another_node_or_cluster(own_broker):
     broker = own_broker({"hanzo.cluster.id": "orders"})
     broker.start()
@@ -172,7 +240,7 @@ def test_a_broker_that_started_with_another_certificate_takes_its_own_without_a_
     cluster.brokers[4].stop()
     replace_file(store, cluster.certificates.server_elsewhere().pem_file.read_bytes())
     cluster.brokers[4].launch()
-    skip = f"{UNMET},logins,tls,acls,replicas,min-isr,certificates"
+    skip = f"{UNMET},logins,tls,acls,replicas,min-isr,voters,certificates"
     wait_for_failures(cluster, dict.fromkeys(("reachable", "health", "settings", "restart"), "its certificate is for"), skip=skip)
 
     replace_file(store, good)

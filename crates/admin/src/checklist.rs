@@ -20,6 +20,8 @@ pub enum Item {
     Replicas,
     MinIsr,
     Racks,
+    /// Whether every node can connect to every voter of the metadata quorum.
+    Voters,
     Backup,
     Retention,
     DiskForecast,
@@ -65,13 +67,14 @@ pub type Checklists = BTreeMap<i32, Result<Checklist, String>>;
 
 impl Item {
     /// In the order in which they are shown.
-    pub const ALL: [Item; 16] = [
+    pub const ALL: [Item; 17] = [
         Item::Logins,
         Item::Tls,
         Item::Acls,
         Item::Replicas,
         Item::MinIsr,
         Item::Racks,
+        Item::Voters,
         Item::Backup,
         Item::Retention,
         Item::DiskForecast,
@@ -98,6 +101,7 @@ impl Item {
             Item::Replicas => "replicas",
             Item::MinIsr => "min-isr",
             Item::Racks => "racks",
+            Item::Voters => "voters",
             Item::Backup => "backup",
             Item::Retention => "retention",
             Item::DiskForecast => "disk-forecast",
@@ -147,7 +151,7 @@ impl Item {
             let verdicts = match checklist.as_ref().map(|checklist| checklist.get(self.name())) {
                 Ok(Some(verdicts)) => verdicts.clone(),
                 // A check that has passed must not fail because its command line was upgraded first.
-                Ok(None) if matches!(self, Item::Settings | Item::Restart) => vec![Verdict::note(OLDER)],
+                Ok(None) if matches!(self, Item::Voters | Item::Settings | Item::Restart) => vec![Verdict::note(OLDER)],
                 Ok(None) => vec![Verdict::unknown(OLDER)],
                 Err(reason) => vec![Verdict::unknown(reason)],
             };
@@ -265,6 +269,7 @@ mod tests {
         ]);
         let older = Verdict::note("broker 3: the broker's release does not check this");
         assert_eq!(Item::Settings.combine(&brokers), std::slice::from_ref(&older));
+        assert!(Item::Voters.combine(&brokers).iter().all(|verdict| verdict.state.passes()));
         assert!(Item::Restart.combine(&brokers).iter().all(|verdict| verdict.state.passes()));
 
         brokers.insert(4, with_flush_policy("never"));

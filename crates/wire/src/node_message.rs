@@ -117,6 +117,8 @@ kinds! {
     6 Voters: Controller, ClusterAction, Exempt;
     /// A voter's wall clock, in milliseconds since 1970.
     7 Clock: Controller, ClusterAction, Exempt;
+    /// The voters that a dedicated controller cannot connect to, for `cluster check`.
+    8 UnreachableVoters: Controller, ClusterAction, Exempt;
     /// Operations on the state of share partitions, for their share coordinator.
     40 ShareState: Broker, ClusterAction, Exempt;
     /// A topic whose state a share group lacks, for the group's coordinator.

@@ -13,12 +13,14 @@ mod handle;
 mod keep_alive;
 mod mailbox;
 mod members;
+mod probe;
 mod publisher;
 mod submit;
 
 pub(crate) use driver::{ControllerStart, start};
 pub(crate) use handle::ControllerHandle;
 pub(crate) use members::MemberOutcome;
+pub(crate) use probe::UnreachableVoter;
 pub(crate) use publisher::Published;
 pub(crate) use submit::LEADERLESS_MAX;
 

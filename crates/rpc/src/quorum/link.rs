@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{PeerListener, PeerSettings};
 use crate::pool::CONNECT_TIMEOUT;
-use crate::{ClientId, NodeIdentity, connect};
+use crate::{CallError, ClientId, NodeIdentity, Peer, connect};
 
 const VERSION: i16 = 0;
 /// Bytes that may be queued for one node. Raft resends what is dropped.
@@ -208,6 +208,13 @@ impl Link {
             Some(error) => tracing::warn!("node {} of the cluster cannot be reached: {error}", self.to),
             None => tracing::info!("node {} of the cluster is reachable at {}", self.to, self.address),
         }
+    }
+
+    /// One request, on a connection of its own.
+    pub(super) async fn probe(&self, kind: MessageKind, wait: Duration) -> Result<Bytes, CallError> {
+        let connection = self.connect().await?;
+        let peer = Peer { connection: &connection, sender: self.from, timeout: wait };
+        peer.node_message(kind, Bytes::new()).await
     }
 
     pub(super) async fn call(&self, kind: MessageKind, content: Bytes, wait: Duration) -> Result<Bytes, ErrorCode> {

@@ -22,7 +22,7 @@ use stream_wire::node_message::MessageKind;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-use crate::{join_address, split_address};
+use crate::{CallError, join_address, split_address};
 pub use addresses::AddressMap;
 use addresses::Addresses;
 use link::Link;
@@ -242,6 +242,26 @@ impl Peers {
         // The caller may be on a thread that polls no sockets, and the connection outlives the request.
         let response = self.runtime.spawn(async move { link.call(kind, content, wait).await });
         response.await.unwrap_or(Err(ErrorCode::NetworkException))
+    }
+
+    /// Sends an empty request on a new connection, because an open one hides a closed port, an expired certificate and a
+    /// changed password. It starts at once, and takes at most `wait`.
+    pub fn probe(
+        &self,
+        node: NodeId,
+        kind: MessageKind,
+        wait: Duration,
+    ) -> impl Future<Output = Result<Bytes, CallError>> + Send + use<> {
+        let link = self.address_of(node).map(|address| Link::new(&self.settings, node, address));
+
+        // The caller may be on a thread that polls no sockets.
+        let task = self.runtime.spawn(async move {
+            let Some(link) = link else {
+                return Err(CallError::unreachable(node, "its address is not known".to_owned()));
+            };
+            tokio::time::timeout(wait, Box::pin(link.probe(kind, wait))).await.unwrap_or(Err(CallError::TimedOut))
+        });
+        async move { task.await.unwrap_or(Err(CallError::TimedOut)) }
     }
 
     /// Which of these nodes respond within `wait`, even with an error. All are called at once.

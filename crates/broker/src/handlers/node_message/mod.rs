@@ -103,6 +103,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
             Ok(broker.schemas.serve_forwarded(forwarded).await)
         }),
         MessageKind::Voters => ready(quorum::voters(&broker, &content)),
+        MessageKind::UnreachableVoters => respond_later(request, quorum::unreachable_voters(context())),
         MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
         MessageKind::Findings => command_line::findings(&broker, request, &content),
         MessageKind::Symptoms => command_line::symptoms(broker, request, &content),

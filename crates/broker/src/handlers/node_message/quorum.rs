@@ -46,6 +46,10 @@ pub(super) fn voters(context: &Context, cluster_id: &[u8]) -> Result<Bytes, Erro
     Ok(context.controller.voter_addresses())
 }
 
+pub(super) async fn unreachable_voters(context: Arc<Context>) -> Result<Bytes, ErrorCode> {
+    Ok(to_json(&context.controller.unreachable_voters().await))
+}
+
 fn decode<T: DeserializeOwned>(sender: NodeId, what: &str, content: &[u8]) -> Result<T, ErrorCode> {
     serde_json::from_slice(content).map_err(|error| {
         tracing::error!("node {sender} requested an unknown {what}: {error}");

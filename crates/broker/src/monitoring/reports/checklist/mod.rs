@@ -6,6 +6,7 @@ mod restart;
 mod security;
 mod settings;
 mod storage;
+mod voters;
 
 use std::time::Duration;
 
@@ -38,6 +39,7 @@ impl Reporter<'_> {
             Item::Replicas => self.check_replicas(image),
             Item::MinIsr => self.check_min_isr(image),
             Item::Racks => vec![self.check_racks(image)],
+            Item::Voters => voters::check(broker, image),
             Item::Backup => self.check_backup(image),
             Item::Retention => self.check_retention(&usages),
             Item::DiskForecast => self.check_forecast(&usages),
