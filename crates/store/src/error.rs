@@ -19,6 +19,8 @@ pub enum Cause {
     NoResponse,
     /// The object was written too recently: Google accepts one write a second.
     Throttled,
+    /// The server wants fewer requests: S3's SlowDown, Azure's ServerBusy, or a proxy's 503.
+    Overloaded,
     /// Another write of the object is in flight.
     Conflict,
     /// Any other failure that may pass in a moment.
@@ -38,6 +40,7 @@ impl Cause {
         match (status, code) {
             (None, None) => Cause::NoResponse,
             (Some(429), _) => Cause::Throttled,
+            (Some(503), _) => Cause::Overloaded,
             (Some(409), _) => Cause::Conflict,
             (Some(408), _) | (Some(400), Some("RequestTimeout")) => Cause::Transient,
             (Some(400), _) => Cause::BadRequest,
@@ -263,6 +266,11 @@ impl StoreError {
         }
     }
 
+    /// Whether fewer transfers in flight may help. One that timed out may have starved among too many others.
+    pub(crate) fn is_congestion(&self) -> bool {
+        matches!(self, StoreError::Timeout { .. }) || matches!(self.cause(), Some(Cause::Overloaded | Cause::Throttled))
+    }
+
     /// Whether the server objects to the form of the request, as it does to a missing or an unknown header.
     pub(crate) fn is_bad_request(&self) -> bool {
         matches!(self.cause(), Some(Cause::BadRequest | Cause::NotImplemented))
@@ -413,5 +421,19 @@ mod tests {
         assert_eq!(classify("400 Bad Request", body), StoreError::Denied { url: "s3://b".to_owned(), reason });
         let message = classify("502 Bad Gateway", "token=a-session-token <Code>\u{1b}[2J</Code>").to_string();
         assert_eq!(message, "the object store s3://b is unavailable: HTTP 502");
+    }
+
+    #[test]
+    fn a_request_to_slow_down_is_congestion_and_is_retried() {
+        for (status, code, is_congestion) in [
+            ("503 Service Unavailable", "SlowDown", true),
+            ("503 Service Unavailable", "ServerBusy", true),
+            ("429 Too Many Requests", "SlowDown", true),
+            ("500 Internal Server Error", "InternalError", false),
+        ] {
+            let error = classify(status, &format!("<Error><Code>{code}</Code></Error>"));
+            assert_eq!(error.is_congestion(), is_congestion, "{error}");
+            assert!(error.is_transient(), "{error}");
+        }
     }
 }

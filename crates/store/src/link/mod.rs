@@ -103,8 +103,9 @@ impl Pacer {
         let result = attempt.await;
         match &result {
             Ok(output) => transfer.transferred_bytes = Some(bytes(output)),
-            // It may have starved among too many others.
-            Err(StoreError::Timeout { .. }) => self.0.lock().window.shrink(Instant::now()),
+            Err(error) if error.is_congestion() => {
+                self.0.lock().window.note_congestion(transfer.start.at, Instant::now());
+            }
             Err(_) => {}
         }
         result
@@ -180,6 +181,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+    use crate::Cause;
 
     #[tokio::test]
     async fn a_waiter_that_gives_up_leaves_no_slot_taken() {
@@ -195,5 +197,21 @@ mod tests {
 
         let again = [(); 2].map(|()| pacer.slot(Lane::Tier, 1).now_or_never());
         assert!(again.iter().all(Option::is_some));
+    }
+
+    #[tokio::test]
+    async fn four_failures_of_one_episode_halve_the_window_once() {
+        let url = "s3://b".to_owned();
+        let reason = "HTTP 503 SlowDown".to_owned();
+        let slow_down = StoreError::Unavailable { url: url.clone(), reason, cause: Cause::Overloaded };
+
+        for error in [slow_down, StoreError::Timeout { url, timeout: Duration::from_secs(30) }] {
+            let pacer = Pacer::new(TRANSFERS_MAX);
+            for _ in 0..4 {
+                let attempt = Box::pin(std::future::ready(Err::<(), _>(error.clone())));
+                assert!(pacer.measure(attempt, |()| 0).await.is_err());
+            }
+            assert_eq!(pacer.0.lock().window.transfers(), TRANSFERS_MAX / 2, "{error}");
+        }
     }
 }

@@ -3,6 +3,11 @@
 //! While transfers are fast, one more costs nobody much time, so the window simply grows. Slow transfers have two
 //! causes with opposite remedies: a link that is full, and a limit on each request, as over a long distance. So the
 //! window then takes a step after each round of transfers, and goes the way in which the link's speed follows it.
+//!
+//! A timeout or a request to slow down is *congestion*. It halves the window once for each episode, as in TCP, and the
+//! window then grows by one transfer in each round, instead of doubling.
+
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -16,6 +21,10 @@ const FAST_SECONDS: f64 = 0.5;
 const FAST_BYTES_PER_SECOND: f64 = 3e6;
 /// Rounds whose concurrency differs by less than this factor cannot be compared.
 const COMPARABLE_FACTOR: f64 = 1.15;
+/// An episode in which nothing succeeds ends after this time, in case the window itself is why nothing does.
+const EPISODE_MAX: Duration = Duration::from_mins(5);
+/// For so long after congestion, the window grows slowly.
+const SLOW_GROWTH: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(super) struct Window {
@@ -28,6 +37,17 @@ pub(super) struct Window {
     round: Sample,
     round_transfers: usize,
     previous_round: Option<Sample>,
+    /// The fast transfers with a full window since its size last changed.
+    fast_transfers: usize,
+    last_episode: Option<Episode>,
+}
+
+/// The failures that one halving of the window responds to.
+#[derive(Clone, Copy, Debug)]
+struct Episode {
+    shrunk_at: Instant,
+    /// A transfer that began in the smaller window has succeeded.
+    is_over: bool,
 }
 
 impl Window {
@@ -39,6 +59,8 @@ impl Window {
             round: Sample::default(),
             round_transfers: 0,
             previous_round: None,
+            fast_transfers: 0,
+            last_episode: None,
         }
     }
 
@@ -52,9 +74,17 @@ impl Window {
 
     /// Takes a transfer that has succeeded.
     pub(super) fn observe(&mut self, sample: Sample, began: Instant, now: Instant) {
+        if let Some(episode) = &mut self.last_episode {
+            // Otherwise the transfers that the store did accept would undo the halving at once.
+            if began < episode.shrunk_at {
+                return;
+            }
+            episode.is_over = true;
+        }
+
         if sample.seconds <= FAST_SECONDS + sample.bytes / FAST_BYTES_PER_SECOND {
             if std::mem::take(&mut self.is_full) {
-                self.transfers = (self.transfers + 1).min(TRANSFERS_MAX);
+                self.grow(now);
             }
             return;
         }
@@ -78,7 +108,31 @@ impl Window {
         }
     }
 
-    pub(super) fn shrink(&mut self, now: Instant) {
+    /// Takes a transfer that has timed out, or that the store has refused for its load.
+    pub(super) fn note_congestion(&mut self, began: Instant, now: Instant) {
+        // In an outage the retries fail too, at any size of the window. So only a success ends the episode.
+        if let Some(Episode { shrunk_at, is_over }) = self.last_episode
+            && (began < shrunk_at || (!is_over && now < shrunk_at + EPISODE_MAX))
+        {
+            return;
+        }
+
+        self.shrink(now);
+        self.last_episode = Some(Episode { shrunk_at: now, is_over: false });
+    }
+
+    fn grow(&mut self, now: Instant) {
+        self.fast_transfers += 1;
+        let is_slow = self.last_episode.is_some_and(|episode| now < episode.shrunk_at + SLOW_GROWTH);
+        if is_slow && self.fast_transfers < self.transfers {
+            return;
+        }
+
+        self.transfers = (self.transfers + 1).min(TRANSFERS_MAX);
+        self.fast_transfers = 0;
+    }
+
+    fn shrink(&mut self, now: Instant) {
         self.step_to(self.transfers / 2, now);
     }
 
@@ -88,6 +142,7 @@ impl Window {
         self.stepped_at = Some(now);
         self.round = Sample::default();
         self.round_transfers = 0;
+        self.fast_transfers = 0;
     }
 }
 
@@ -101,9 +156,10 @@ fn scales(one: Sample, other: Sample) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
+
+    const FAST: Sample = Sample { bytes: 8e6, seconds: 0.1, link_seconds: 0.1 };
+    const SECOND: Duration = Duration::from_secs(1);
 
     /// The sizes of the window in 40 waves of 8 MB transfers, with these limits in MB/s.
     fn waves(window: &mut Window, of_link: f64, of_request: f64) -> Vec<usize> {
@@ -143,7 +199,59 @@ mod tests {
     fn a_window_that_is_not_used_does_not_grow() {
         let now = Instant::now();
         let mut window = Window::new(4);
-        window.observe(Sample { bytes: 8e6, seconds: 0.1, link_seconds: 0.1 }, now, now);
+        window.observe(FAST, now, now);
         assert_eq!(window.transfers(), 4);
+    }
+
+    #[test]
+    fn an_episode_ends_with_a_success_in_the_smaller_window_or_after_its_longest_time() {
+        let start = Instant::now();
+        let at = |seconds: u32| start + SECOND * seconds;
+        let mut window = Window::new(32);
+
+        // Two transfers time out, an earlier one gets through, and a retry times out.
+        window.note_congestion(at(0), at(30));
+        window.note_congestion(at(1), at(31));
+        window.observe(FAST, at(2), at(32));
+        window.note_congestion(at(31), at(61));
+        assert_eq!(window.transfers(), 16);
+
+        window.observe(FAST, at(62), at(63));
+        window.note_congestion(at(3), at(64));
+        assert_eq!(window.transfers(), 16);
+        window.note_congestion(at(64), at(65));
+        assert_eq!(window.transfers(), 8);
+
+        window.note_congestion(at(66), at(65) + EPISODE_MAX);
+        assert_eq!(window.transfers(), 4);
+    }
+
+    #[test]
+    fn a_store_that_limits_concurrency_refuses_few_transfers_and_stays_busy() {
+        const LIMIT: usize = 8;
+        const WAVES: usize = 200;
+        let mut window = Window::new(TRANSFERS_MAX);
+        let mut now = Instant::now();
+        let mut accepted = 0;
+        let mut refused = 0;
+
+        for _ in 0..WAVES {
+            let began = now;
+            let transfers = window.transfers();
+            now += SECOND;
+            for index in 0..transfers {
+                window.note_full();
+                if index < LIMIT {
+                    accepted += 1;
+                    window.observe(FAST, began, now);
+                } else {
+                    refused += 1;
+                    window.note_congestion(began, now);
+                }
+            }
+        }
+
+        assert!(refused * 10 < accepted, "{refused} refused, {accepted} accepted");
+        assert!(accepted * 10 > LIMIT * WAVES * 7, "{accepted} accepted");
     }
 }
