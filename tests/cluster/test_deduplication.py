@@ -7,6 +7,7 @@ import pytest
 from confluent_kafka import Producer
 
 from lib import capture
+from lib.backups import NOT_CONTINUOUS
 from lib.batch import Batch, sized
 from lib.broker import wait_for
 from lib.capture import Tail
@@ -124,7 +125,7 @@ def test_keyless_records_are_counted_and_trailing_repeats_are_no_lag(node):
 
 def test_ids_of_tiered_records_survive_a_kill_or_shorten_the_reported_window(tmp_path):
     intervals = {"log.retention.check.interval.ms": "100", "remote.log.manager.task.interval.ms": "100"}
-    settings = Directory(tmp_path / "store").settings() | intervals | {"remote.log.storage.system.enable": "true"}
+    settings = Directory(tmp_path / "store").settings() | NOT_CONTINUOUS | intervals | {"remote.log.storage.system.enable": "true"}
     with deployed(OneNode(tmp_path, settings)) as node:
         node.start()
         topic = node.create_topic("backfill", config=BY_VALUE | {"remote.storage.enable": "true", "local.retention.bytes": "0"})

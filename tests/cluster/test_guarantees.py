@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from lib import history
+from lib.backups import NOT_CONTINUOUS
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.capture import Tail
@@ -117,7 +118,7 @@ def test_each_event_is_stored_once_and_a_stopped_group_reads_them_all(own_produc
 
 
 def test_a_new_replica_of_a_tiered_partition_copies_the_window(own_production, tmp_path):
-    tiering = {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"}
+    tiering = NOT_CONTINUOUS | {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"}
     cluster = own_production(SETTINGS | tiering | Directory(tmp_path / "store").settings())
     cluster.start()
     config = {"remote.storage.enable": "true", "retention.ms": "-1", "local.retention.ms": "3600000", "segment.ms": "100"}

@@ -5,6 +5,7 @@ import json
 import pytest
 from confluent_kafka import Producer
 
+from lib.backups import NOT_CONTINUOUS
 from lib.batch import Batch
 from lib.broker import release_binary, wait_for
 from lib.console import Console
@@ -267,7 +268,7 @@ def test_a_catalog_names_groups_and_warns_when_it_drops_one(production, tmp_path
 
 
 def test_the_remote_tier_is_held_and_the_local_one_is_not(tmp_path):
-    tiering = {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"}
+    tiering = NOT_CONTINUOUS | {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"}
     with deployed(OneNode(tmp_path, BROKER_SETTINGS | tiering | Directory(tmp_path / "store").settings())) as node:
         node.start()
         topic = Topic(node, "tiered").create({GROUPS: "billing", "remote.storage.enable": "true", "retention.ms": "1"})

@@ -87,7 +87,6 @@ def test_replicas_that_could_not_form_one_cluster_are_refused(settings, missing)
     ("capture.enabled=true", "needs tokens"),
     ("capture.enabled=true,capture.tokens=a:b", "needs tokens"),
     ("objectStore.tieredStorage=true", "set objectStore.url"),
-    ("objectStore.continuousBackup=true", "set objectStore.url"),
     ("objectStore.url=s3://bucket", "needs credentials"),
     ("objectStore.url=az://container,objectStore.existingSecret=keys", "objectStore.azureAccount"),
     ("rest.enabled=true,listeners.client.protocol=SASL_PLAINTEXT,sasl.client.users={a},sasl.existingSecret=a", "needs SASL_SSL"),
@@ -113,6 +112,16 @@ def test_each_cloud_gets_its_own_credentials(store, key):
     is_azure = store.startswith("url=az")
     assert environment(made).get("AZURE_STORAGE_ACCOUNT_NAME") == ("logs" if is_azure else None)
     assert ("azure.workload.identity/use" in only(made, "StatefulSet")["spec"]["template"]["metadata"]["labels"]) == is_azure
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [([], "true"), (["objectStore.continuousBackup=false"], "false"), (["objectStore.backupIntervalMs=0"], "false")],
+)
+def test_a_store_has_a_continuous_backup_unless_it_is_declined(values, expected):
+    variable = "KAFKA_CFG_HANZO_BACKUP_CONTINUOUS"
+    assert environment(objects("objectStore.url=s3://b,objectStore.existingSecret=keys", *values))[variable] == expected
+    assert variable not in environment(objects(*values))
 
 
 def test_uploads_raise_only_the_default_request_for_memory():

@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from lib.backups import NOT_CONTINUOUS
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.health import status
@@ -22,7 +23,7 @@ TOPIC = {"segment.bytes": "1048576", "retention.ms": str(DAY_MS), "message.times
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     directory = tmp_path_factory.mktemp("retention")
-    tiering = {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"}
+    tiering = NOT_CONTINUOUS | {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"}
     settings = {"log.retention.check.interval.ms": "100", **tiering, **Directory(directory / "store").settings()}
     with deployed(OneNode(directory, settings)) as node:
         node.start()

@@ -13,7 +13,11 @@ from lib.object_store import ENVIRONMENT, Bucket, ObjectStore
 from lib.production import Deployment
 from lib.s3_gateway import UNANSWERED, Error, Request
 
+# For tests with a store that would notice its continuous backup: in requests, problems, or records that come back.
+NOT_CONTINUOUS = {"hanzo.backup.continuous": "false"}
+# Only backup checkpoints, of tiered and compacted topics.
 SETTINGS = {
+    **NOT_CONTINUOUS,
     "remote.log.storage.system.enable": "true",
     "remote.log.manager.task.interval.ms": "100",
     "hanzo.backup.interval.ms": "200",

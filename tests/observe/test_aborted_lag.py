@@ -3,6 +3,7 @@
 import pytest
 
 from cluster.test_transactional_data import initialized
+from lib.backups import NOT_CONTINUOUS
 from lib.broker import wait_for
 from lib.console_cluster import commit
 from lib.metrics import samples
@@ -16,7 +17,7 @@ SETTINGS |= {"log.initial.task.delay.ms": "0", "remote.log.storage.system.enable
 
 @pytest.mark.parametrize("is_tiered", [False, True], ids=["local", "tiered"])
 def test_a_group_before_an_aborted_transaction_has_nothing_to_read_or_lose(own_deployment, tmp_path, is_tiered):
-    deployment = own_deployment(SETTINGS | Directory(tmp_path / "store").settings())
+    deployment = own_deployment(SETTINGS | NOT_CONTINUOUS | Directory(tmp_path / "store").settings())
     deployment.start()
     partition = Partition(deployment.create_topic("orders", avoid=deployment.coordinator("finished")), 0)
 

@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from lib.backups import NOT_CONTINUOUS
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.health import status
@@ -38,7 +39,7 @@ def start(tmp_path):
             if has_store:
                 store = tmp_path / name / "store"
                 store.mkdir()
-                settings |= {"hanzo.store.url": store.as_uri(), "remote.log.storage.system.enable": "true"}
+                settings |= NOT_CONTINUOUS | {"hanzo.store.url": store.as_uri(), "remote.log.storage.system.enable": "true"}
             node = stack.enter_context(deployed(OneNode(tmp_path / name, settings)))
             node.brokers[1].data = ",".join(str(disk.mountpoint / f"data-{number}") for number in range(dirs))
             node.start()

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from confluent_kafka import Producer
 
+from lib.backups import NOT_CONTINUOUS
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.console import console_of
@@ -234,7 +235,8 @@ def test_a_crash_keeps_the_start_offset_and_what_was_confirmed(tmp_path):
 def test_tiered_records_count_no_delivery_while_the_store_fails(tmp_path):
     store = Directory(tmp_path / "store")
     intervals = {"log.retention.check.interval.ms": "100", "remote.log.manager.task.interval.ms": "100"}
-    with deployed(OneNode(tmp_path, SETTINGS | store.settings() | intervals | {"remote.log.storage.system.enable": "true"})) as node:
+    tiering = NOT_CONTINUOUS | intervals | {"remote.log.storage.system.enable": "true"}
+    with deployed(OneNode(tmp_path, SETTINGS | store.settings() | tiering)) as node:
         node.start()
         with queues_of(node) as make_queue:
             tiered = {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": "1048576"}

@@ -40,6 +40,7 @@ COMPRESSED_TIME = {
     "offsets.topic.num.partitions": "4",
     "group.initial.rebalance.delay.ms": "0",
     "remote.log.storage.system.enable": "true",
+    "hanzo.backup.continuous": "false",
     "hanzo.backup.interval.ms": "1000",
     "hanzo.backup.retention.ms": "2000",
     "remote.log.manager.task.interval.ms": "200",

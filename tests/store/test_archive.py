@@ -11,6 +11,7 @@ from confluent_kafka import Producer
 
 from lib.analytics import clickhouse, clickhouse_source, duckdb, duckdb_source
 from lib.archive import ARCHIVED, archived, group_offset, join, send, values, wait_for_archived, wait_for_group_offset
+from lib.backups import NOT_CONTINUOUS
 from lib.broker import REPOSITORY, wait_for
 from lib.metrics import metric
 from lib.object_store import Directory
@@ -29,7 +30,7 @@ def start(tmp_path):
     nodes = []
 
     def started(settings: dict[str, str]) -> OneNode:
-        nodes.append(OneNode(tmp_path / f"node-{len(nodes)}", SETTINGS | settings))
+        nodes.append(OneNode(tmp_path / f"node-{len(nodes)}", SETTINGS | NOT_CONTINUOUS | settings))
         nodes[-1].start()
         return nodes[-1]
 

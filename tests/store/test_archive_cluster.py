@@ -8,6 +8,7 @@ from contextlib import nullcontext
 import pytest
 
 from lib.archive import ARCHIVED, archived, join, send, values, wait_for_archived, wait_for_group_offset
+from lib.backups import NOT_CONTINUOUS
 from lib.broker import wait_for
 from lib.console_cluster import place
 from lib.health import status
@@ -24,7 +25,7 @@ def shared_bucket(minio):
 
 @pytest.fixture(scope="module")
 def cluster(shared_bucket, tmp_path_factory):
-    cluster = ProductionCluster(tmp_path_factory.mktemp("archive"), SETTINGS | shared_bucket.settings())
+    cluster = ProductionCluster(tmp_path_factory.mktemp("archive"), SETTINGS | NOT_CONTINUOUS | shared_bucket.settings())
     try:
         cluster.start()
         yield cluster

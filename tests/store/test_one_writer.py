@@ -8,7 +8,7 @@ import pytest
 
 from lib import archive, released
 from lib.audit import changes
-from lib.backups import SETTINGS, lose_volume, manifests, run, wait_for_backup
+from lib.backups import NOT_CONTINUOUS, SETTINGS, lose_volume, manifests, run, wait_for_backup
 from lib.broker import wait_for
 from lib.health import status, wait_for_problems
 from lib.object_store import Directory
@@ -227,7 +227,7 @@ def test_a_cluster_takes_its_store_back_and_the_commands_need_permissions(own_pr
 
 
 def test_a_store_with_only_an_archive_names_a_way_on_that_works(start_node, directory):
-    node = start_node(directory.settings())
+    node = start_node(NOT_CONTINUOUS | directory.settings())
     archive.send(node, node.create_topic("events", config=ARCHIVED), ["old"])
     archive.wait_for_archived(directory, "events", 1)
     assert "backups are off" in node.refusal("backup", "now")

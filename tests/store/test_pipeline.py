@@ -12,6 +12,7 @@ from confluent_kafka import Producer
 
 from lib import analytics
 from lib.archive import wait_for_archived
+from lib.backups import NOT_CONTINUOUS
 from lib.broker import wait_for
 from lib.capture import TEAM, TOPIC, Tail, enable_capture, event, run_sdk
 from lib.catalog import login, start_with_catalog
@@ -84,7 +85,7 @@ def ingest(servers: str, directory: Path) -> Process:
 
 @pytest.mark.timeout(900)
 def test_every_acknowledged_event_reaches_clickhouse_and_the_archive(own_production, bucket, tmp_path):
-    cluster = own_production({"group.initial.rebalance.delay.ms": "0", **bucket.settings()})
+    cluster = own_production({"group.initial.rebalance.delay.ms": "0", **NOT_CONTINUOUS, **bucket.settings()})
     urls, servers = enable_capture(cluster), add_listener_without_tls(cluster)
     start_with_catalog(cluster)
     cluster.command("topics", "alter", "audit_log", "--config", "hanzo.archive.interval.ms=200")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lib.backups import run, wait_for_backup
+from lib.backups import NOT_CONTINUOUS, run, wait_for_backup
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.committed import read_committed
@@ -21,7 +21,8 @@ SETTINGS = {"remote.log.storage.system.enable": "true", "remote.log.manager.task
 
 def stored_node(start_node, directory, source: str) -> OneNode:
     """It is stopped, and has lost its first segment and a batch of the second."""
-    node = start_node(SETTINGS | directory.settings() | {"hanzo.backup.interval.ms": "1000" if source == "backup" else "0"})
+    interval = {"hanzo.backup.interval.ms": "1000" if source == "backup" else "0"}
+    node = start_node(SETTINGS | NOT_CONTINUOUS | directory.settings() | interval)
     # A backup has the records of a compacted topic. These are too young to be cleaned.
     config = {"remote.storage.enable": "true"} if source == "tier" else {"cleanup.policy": "compact", "min.compaction.lag.ms": "3600000"}
     node.create_topic("orders", config=config | {"segment.bytes": str(1 << 20)})

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from lib.backups import NOT_CONTINUOUS
 from lib.broker import release_binary, wait_for
 from lib.certificates import Certificates
 from lib.health import status, wait_for_problems
@@ -23,7 +24,7 @@ CHECK = "check=create-if-absent"
 
 def restart_with(node, settings: dict[str, str], **variables: str):
     """Gives the store to a node that has a cluster. A first start would require the store to be readable."""
-    node.brokers[1].settings |= settings
+    node.brokers[1].settings |= NOT_CONTINUOUS | settings
     node.brokers[1].variables = variables
     node.brokers[1].restart()
     return node
@@ -62,7 +63,7 @@ def assert_serves(node) -> None:
 def test_a_cluster_claims_an_empty_store_once(own_deployment, bucket):
     # Of the brokers that race for the object, the winner is told that it failed.
     bucket.fail_after_storing(containing="/cluster")
-    deployment = own_deployment(bucket.settings())
+    deployment = own_deployment(NOT_CONTINUOUS | bucket.settings())
     deployment.start()
     wait_until_used(*deployment.brokers.values())
     found = wait_for_problems(deployment, [])
@@ -94,7 +95,7 @@ def test_wrong_credentials(start_node, bucket, variables, code):
 
 def test_a_missing_bucket_is_used_once_it_exists(start_node, minio):
     bucket = minio.bucket(create=False)
-    node = start_node(bucket.settings())
+    node = start_node(NOT_CONTINUOUS | bucket.settings())
     assert_one_problem(node, "store-missing", bucket.url, f"the bucket of the object store {bucket.url} does not exist")
     with urllib.request.urlopen(node.http_url(1), timeout=60) as overview:
         assert f"{bucket.url} does not exist" in overview.read().decode()
@@ -105,7 +106,7 @@ def test_a_missing_bucket_is_used_once_it_exists(start_node, minio):
 
 def test_a_missing_directory_is_not_created(start_node, directory):
     directory.stop()
-    node = start_node(directory.settings())
+    node = start_node(NOT_CONTINUOUS | directory.settings())
     assert_one_problem(node, "store-missing", directory.url, "is missing: create or mount it")
     assert not directory.path.exists()
     directory.start()
@@ -124,7 +125,7 @@ def test_the_store_of_another_cluster_or_generation_is_not_changed(start_node, s
 
 def test_a_store_that_ignores_if_none_match_is_not_used(start_node, bucket):
     bucket.ignore_if_none_match()
-    node = start_node(bucket.settings())
+    node = start_node(NOT_CONTINUOUS | bucket.settings())
     assert_one_problem(node, "store-unsupported", bucket.url, "does not honour create-if-absent")
     assert bucket.keys() == [CHECK]
 
@@ -137,7 +138,7 @@ def test_a_dead_store_is_reported(start_node, bucket, fault, message):
 
 
 def test_a_hung_request_delays_neither_clients_nor_a_restart(start_node, bucket):
-    wait_until_used((node := start_node(bucket.settings())).brokers[1])
+    wait_until_used((node := start_node(NOT_CONTINUOUS | bucket.settings())).brokers[1])
     bucket.hang()
     # Far longer than a start and a stop may take.
     node.brokers[1].settings["hanzo.store.request.timeout.ms"] = "3600000"

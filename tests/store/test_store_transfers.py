@@ -14,6 +14,7 @@ TIERING = {
     "remote.log.storage.system.enable": "true",
     "remote.log.manager.task.interval.ms": "100",
     "log.retention.check.interval.ms": "100",
+    "hanzo.backup.continuous": "false",
     "hanzo.backup.interval.ms": "0",
 }
 MIB = 1 << 20

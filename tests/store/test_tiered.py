@@ -27,6 +27,7 @@ SETTINGS = {
     "remote.log.manager.task.interval.ms": "100",
     "log.retention.check.interval.ms": "100",
     "log.segment.bytes": str(1 << 20),
+    "hanzo.backup.continuous": "false",
     "hanzo.backup.interval.ms": "0",
 }
 TIERED = {"remote.storage.enable": "true"}

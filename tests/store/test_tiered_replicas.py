@@ -16,6 +16,7 @@ OFFSET_OUT_OF_RANGE, OUT_OF_ORDER_SEQUENCE_NUMBER = 1, 45
 SETTINGS = {
     "remote.log.storage.system.enable": "true",
     "remote.log.manager.task.interval.ms": "100",
+    "hanzo.backup.continuous": "false",
     "log.retention.check.interval.ms": "100",
     # No periodic checkpoint stores a log start in passing, and no replica leaves the ISR because the machine is slow.
     "log.flush.offset.checkpoint.interval.ms": "3600000",

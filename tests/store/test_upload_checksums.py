@@ -11,6 +11,7 @@ import pytest
 
 from lib import store_check
 from lib.archive import ARCHIVED, send, values, wait_for_archived
+from lib.backups import NOT_CONTINUOUS
 from lib.broker import wait_for
 from lib.certificates import Certificates
 from lib.health import status
@@ -229,7 +230,7 @@ def test_an_archive_with_object_lock_gets_the_crc(start_node, minio, tls, trust)
 
     # As AWS does with Object Lock.
     puts = record_puts(bucket, lambda request: (400, "InvalidRequest") if request.method == "PUT" and not request.has_checksum else None)
-    node = start_node(bucket.settings() | {"hanzo.archive.url": locked.url}, **trust)
+    node = start_node(bucket.settings() | NOT_CONTINUOUS | {"hanzo.archive.url": locked.url}, **trust)
     topic = node.create_topic("audit", config=ARCHIVED)
     send(node, topic, ["one"])
     wait_for_archived(locked, topic, 1, prefix="")

@@ -312,7 +312,7 @@ pub struct ServerConfig {
     pub accepts_subnet_acls: bool,
     /// `hanzo.start.wait.ms`
     pub start_wait: Duration,
-    /// `hanzo.backup.interval.ms`; `None` if it is 0, or tiered storage is off.
+    /// `hanzo.backup.interval.ms`; `None` if it is 0, or both tiered storage and the continuous backup are off.
     pub backup_interval: Option<Duration>,
     /// `hanzo.backup.continuous.interval.ms`, if `hanzo.backup.continuous` is on.
     pub backup_tail_interval: Option<Duration>,

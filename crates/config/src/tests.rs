@@ -440,6 +440,31 @@ fn a_store_inside_a_data_directory_is_refused() {
 }
 
 #[test]
+fn a_store_turns_the_continuous_backup_on_unless_it_is_declined() {
+    const KEY: &str = "hanzo.backup.continuous";
+    let store = ("hanzo.store.url", "file:///mnt/store");
+    let no_interval = ("hanzo.backup.interval.ms", "0");
+    let cases = [
+        (vec![], false),
+        (vec![store], true),
+        (vec![store, (KEY, "false")], false),
+        (vec![store, no_interval], false),
+        (vec![store, no_interval, (KEY, "true")], false),
+    ];
+
+    for (given, is_on) in cases {
+        let config = set(&given);
+        assert_eq!(config.backup_tail_interval.is_some(), is_on, "{given:?}");
+        assert_eq!(config.backup_interval.is_some(), is_on, "{given:?}");
+        assert!(check::describe(&config).contains(&format!("\n{KEY}={is_on}\n")), "{given:?}");
+        assert_eq!(config.static_config().get(KEY).is_some_and(|text| text == "true"), is_on, "{given:?}");
+    }
+
+    assert_eq!(set(&[store]).source_of(KEY), Source::Inferred("hanzo.store.url"));
+    assert!(refused(&[(KEY, "true")]).contains("hanzo.store.url"));
+}
+
+#[test]
 fn capture_and_rest_need_ports_of_their_own() {
     let with = |capture, rest| {
         [("hanzo.capture.tokens", "a:1"), ("hanzo.capture.listener", capture), ("hanzo.rest.listener", rest)]

@@ -167,9 +167,9 @@ objectStore:
   existingSecret: ""
   serviceAccountName: ""
   archiveUrl: ""            # URL/archive
-  continuousBackup: false   # uploads the records of every topic about once a second
+  continuousBackup: true    # with a url, uploads the records of every topic about once a second
   restoreIfEmpty: false     # a single broker restores a lost volume by itself (docs/kubernetes.md)
-  tieredStorage: false      # also enables backups, of tiered and compacted topics
+  tieredStorage: false      # also backs up tiered and compacted topics if continuousBackup is false
   backupIntervalMs: 60000   # 0 disables backups
 
 # The pods only sleep, so that `kubectl exec` can run offline commands such as `hanzo-stream restore` on their volumes.
@@ -181,7 +181,7 @@ persistence:
   storageClass: ""          # the global one, else the cluster's default; "-" for volumes without a class
   existingClaim: ""         # a volume of Bitnami's or this image is taken over as it is
 
-# With a continuous backup or tiered storage, these defaults request 640Mi (docs/production.md).
+# With an object store and its continuous backup or tiered storage, these defaults request 640Mi (docs/production.md).
 resources:
   requests: {memory: 256Mi, cpu: 100m}
   limits: {memory: 2Gi}

@@ -172,6 +172,7 @@ impl ServerConfig {
                 declared.open_files.push(path);
             }
         }
+        values::infer_continuous_backup(&mut settings)?;
         infer_memory(&mut settings, machine);
         infer_replicas_max(&mut settings, machine);
         let mut config = build(settings, machine, declared)?;

@@ -12,6 +12,7 @@ use stream_types::Uuid;
 use crate::environment::CLUSTER_ID_KEY;
 use crate::error::ConfigError;
 use crate::reader::Reader;
+use crate::settings::{Settings, Source};
 use crate::{
     FlushPolicy, GroupSettings, Listener, LogFormat, LogSettings, MetricsSettings, NetworkSettings, OffsetsSettings,
     QuotaSettings, TokenSettings, TopicSettings, TransactionSettings, connections, listener,
@@ -204,6 +205,22 @@ pub(super) fn log_settings(reader: Reader<'_>) -> Result<LogSettings, ConfigErro
     })
 }
 
+/// A store means a backup of every topic. Without one, a restore returns the groups' offsets but not all the records.
+pub(super) fn infer_continuous_backup(settings: &mut Settings) -> Result<(), ConfigError> {
+    const KEY: &str = "hanzo.backup.continuous";
+    if settings.text("hanzo.store.url").is_none() {
+        return Ok(());
+    }
+
+    if !millis(Reader { settings }, "hanzo.backup.interval.ms")?.is_zero() {
+        settings.infer(KEY, "true", "hanzo.store.url");
+    } else if settings.text(KEY).is_none_or(|text| text.eq_ignore_ascii_case("true")) {
+        // Also over a given `true`, which the chart and the overlays set: DescribeConfigs must show what applies.
+        settings.set(KEY, "false", Source::Inferred("hanzo.backup.interval.ms=0"));
+    }
+    Ok(())
+}
+
 pub(super) fn backup_interval(reader: Reader<'_>) -> Result<Option<Duration>, ConfigError> {
     let is_tiered = reader.text("remote.log.storage.system.enable").is_some_and(|on| on.eq_ignore_ascii_case("true"));
     let is_on = is_tiered || reader.bool("hanzo.backup.continuous")?;
@@ -222,10 +239,7 @@ pub(super) fn backup_tail_interval(reader: Reader<'_>) -> Result<Option<Duration
         return Err(ConfigError::Missing { key: "hanzo.store.url", problem });
     }
     if backup_interval(reader)?.is_none() {
-        return Err(reader.invalid(
-            "hanzo.backup.interval.ms",
-            format!("0 turns backups off, and {KEY}=true needs their checkpoints"),
-        ));
+        return Ok(None);
     }
     millis(reader, "hanzo.backup.continuous.interval.ms").map(Some)
 }

@@ -79,7 +79,7 @@
 {{- define "hanzo-stream.resources" -}}
 {{- $resources := .Values.resources }}
 {{- $isDefault := and (eq (toString (($resources).requests).memory) "256Mi") (eq (toString (($resources).limits).memory) "2Gi") }}
-{{- if and $isDefault (or .Values.objectStore.continuousBackup .Values.objectStore.tieredStorage) }}
+{{- if and $isDefault .Values.objectStore.url (or .Values.objectStore.continuousBackup .Values.objectStore.tieredStorage) }}
 {{- $resources = merge (dict "requests" (dict "memory" "640Mi")) $resources }}
 {{- end }}
 {{- toYaml $resources }}

@@ -179,9 +179,8 @@
 {{- if .tieredStorage }}
 - {name: KAFKA_CFG_REMOTE_LOG_STORAGE_SYSTEM_ENABLE, value: "true"}
 {{- end }}
-{{- if .continuousBackup }}
-- {name: KAFKA_CFG_HANZO_BACKUP_CONTINUOUS, value: "true"}
-{{- end }}
+{{- /* Never left to the broker: its default is true, but false in the image of 0.9.0, which also refuses true with an interval of 0. */}}
+- {name: KAFKA_CFG_HANZO_BACKUP_CONTINUOUS, value: "{{ and (not (empty .continuousBackup)) (ne (int64 .backupIntervalMs) 0) }}"}
 {{- if or .tieredStorage .continuousBackup }}
 - {name: KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS, value: "{{ int64 .backupIntervalMs }}"}
 {{- end }}

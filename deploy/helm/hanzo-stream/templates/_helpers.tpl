@@ -142,7 +142,7 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- fail "capture.enabled needs tokens, such as --set capture.tokens.phc_example=team_1" }}
 {{- end }}
 {{- with .Values.objectStore }}
-{{- if and (not .url) (or .continuousBackup .tieredStorage .archiveUrl .endpoint .existingSecret) }}
+{{- if and (not .url) (or .tieredStorage .archiveUrl .endpoint .existingSecret) }}
 {{- fail "the objectStore values need a bucket: set objectStore.url" }}
 {{- end }}
 {{- if and .url (not (or .existingSecret .serviceAccountName ($.Values.serviceAccount).name)) }}

@@ -1,4 +1,4 @@
-# A single broker restores a lost volume by itself (docs/kubernetes.md). It needs ../continuous-backup, and an s3:// store.
+# A single broker restores a lost volume by itself (docs/kubernetes.md). It needs ../object-store, and an s3:// store.
 # The init container gets a copy of the broker's settings, so list this after every component that changes them.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

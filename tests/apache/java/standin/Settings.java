@@ -206,6 +206,7 @@ final class Settings {
             keys.remove("remote.log.storage.manager.class.name");
             keys.remove("remote.log.metadata.manager.class.name");
             keys.setProperty("hanzo.store.url", "file://" + Path.of(System.getProperty("java.io.tmpdir"), "store"));
+            keys.setProperty("hanzo.backup.continuous", "false");
         } else if (!plugin.isEmpty()) {
             throw new UnsupportedOperationException("the test watches a plugin in the broker's JVM: " + plugin);
         }

@@ -214,8 +214,9 @@ fn feature_settings(plan: &Plan, name: &str, scratch: &Scratch) -> String {
         );
     }
     if plan.has_store() {
+        // Only `Feature::Continuous` turns it on, below, so that plans also cover a store without it.
         text += &format!(
-            "{} hanzo.backup.interval.ms={}",
+            "{} hanzo.backup.continuous=false hanzo.backup.interval.ms={}",
             scratch.store(&format!("{name}-store")),
             plan.settings.backup_interval_ms
         );

@@ -13,8 +13,9 @@ use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node};
 /// Only the tail can have what comes after the first checkpoint.
 pub(crate) const CONTINUOUS: &str =
     "hanzo.cluster.id=one hanzo.backup.continuous=true hanzo.backup.interval.ms=3600000000";
-pub(crate) const TIERING: &str =
-    "hanzo.cluster.id=one remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200";
+/// Without a continuous backup, unless [`CONTINUOUS`] follows.
+pub(crate) const TIERING: &str = "hanzo.cluster.id=one hanzo.backup.continuous=false \
+                                  remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200";
 
 pub(crate) async fn values(cluster: &Cluster, topic: &str) -> Vec<(i64, String)> {
     cluster.read(topic, 0).await.into_iter().collect()

@@ -19,11 +19,8 @@ pub(crate) const SUPER_USER: &str = "super.users=User:ANONYMOUS";
 pub(crate) async fn pair(scratch: &Scratch, settings: &str, config: &str) -> (Cluster, Cluster) {
     let node = |name: &str| {
         let (store, source) = (scratch.store(name), scratch.source_file(name));
-        Cluster::new(
-            &[1],
-            &[1],
-            &format!("remote.log.storage.system.enable=true {store} {source} {AUTHORIZER} {SUPER_USER} {settings}"),
-        )
+        let tiering = "remote.log.storage.system.enable=true hanzo.backup.continuous=false";
+        Cluster::new(&[1], &[1], &format!("{tiering} {store} {source} {AUTHORIZER} {SUPER_USER} {settings}"))
     };
     let (a, b) = (node("a"), node("b"));
     scratch.set_source("a", &b);

@@ -88,7 +88,8 @@ fn a_standby_keeps_what_its_source_has_lost_and_follows_what_it_deletes() {
 fn a_standby_keeps_the_records_of_a_sole_replica_that_has_lost_its_disk() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let store = format!("remote.log.storage.system.enable=true {}", scratch.store("a"));
+        let tiering = "remote.log.storage.system.enable=true hanzo.backup.continuous=false";
+        let store = format!("{tiering} {}", scratch.store("a"));
         let a = Cluster::new(&[1, 2], &[1], &store);
         let b = Cluster::new(&[1], &[1], &scratch.source_file("b"));
         scratch.set_source("b", &a);

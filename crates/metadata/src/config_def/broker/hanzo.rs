@@ -25,7 +25,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.backup.continuous", "false")
         .honoured()
         .doc("Whether backups have the records of every topic, and a broker uploads what is new about once a second.")
-        .note("It needs hanzo.store.url, and costs about two requests a second (docs/backup.md)."),
+        .note("The default is true wherever hanzo.store.url is set. It costs about two requests a second (docs/backup.md)."),
     long("hanzo.backup.continuous.interval.ms", "1000")
         .range(50, 3_600_000)
         .honoured()

@@ -22,6 +22,7 @@ use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::downloads::Downloads;
+use super::inconsistent::GroupOffsets;
 use super::partial::Activity;
 use super::space::SpaceCheck;
 use crate::offline::error::OfflineError;
@@ -45,6 +46,8 @@ pub(super) struct Plan {
     pub(super) activity: Activity,
     /// They have the records of every topic.
     pub(super) is_continuous: bool,
+    /// The groups in them, if they do not.
+    pub(super) group_offsets: GroupOffsets,
     /// It has what has been read of their tails.
     pub(super) reader: PieceReader,
     /// `--skip-damaged`
@@ -94,6 +97,8 @@ struct Verifier<'a> {
     verified: BTreeSet<(Key, u64)>,
     /// The transactions in those blobs.
     activity: Activity,
+    /// The groups in those blobs.
+    group_offsets: GroupOffsets,
 }
 
 impl Plan {
@@ -140,9 +145,7 @@ impl Plan {
             backups.forget_abandoned(owner.generation);
         }
 
-        let tiered = Manifests::new(store.clone());
-        let mut verifier =
-            Verifier { store, space, tiered, skips_damaged, verified: BTreeSet::new(), activity: Activity::default() };
+        let mut verifier = Verifier::new(store, space, skips_damaged);
 
         // Each rejection replaces a backup by an older one or by none, so the loop ends.
         let mut plan = loop {
@@ -241,7 +244,19 @@ impl PartitionPlan {
     }
 }
 
-impl Verifier<'_> {
+impl<'a> Verifier<'a> {
+    fn new(store: &'a Store, space: &'a SpaceCheck, skips_damaged: bool) -> Verifier<'a> {
+        Verifier {
+            store,
+            space,
+            tiered: Manifests::new(store.clone()),
+            skips_damaged,
+            verified: BTreeSet::new(),
+            activity: Activity::default(),
+            group_offsets: GroupOffsets::default(),
+        }
+    }
+
     /// `None` if there is no backup.
     async fn verify(&mut self, backups: &Backups) -> Result<Option<Plan>, Failure> {
         let manifests: Vec<&Manifest> = backups.found().map(|found| &found.manifest).collect();
@@ -257,6 +272,7 @@ impl Verifier<'_> {
             may_split_transactions: false,
             activity: Activity::default(),
             is_continuous: selection.metadata.tail.is_some(),
+            group_offsets: GroupOffsets::default(),
             reader: backups.reader(),
             skips_damaged: self.skips_damaged,
             warnings: Vec::new(),
@@ -356,6 +372,9 @@ impl Verifier<'_> {
             if needs_activity {
                 self.activity.add(name, &stored.bytes, piece.end);
             }
+            if !plan.is_continuous {
+                self.group_offsets.add(&plan.image, name, &stored.bytes, piece.end);
+            }
 
             let last_epoch = last_epochs.entry(id).or_insert(LeaderEpoch::NONE);
             let wrong_epoch = stored.wrong_epoch.or_else(|| Some(raise_epochs(&stored.bytes, *last_epoch)?.1));
@@ -388,6 +407,7 @@ impl Verifier<'_> {
         }
 
         plan.activity = self.activity.clone();
+        plan.group_offsets = self.group_offsets.clone();
         Ok(())
     }
 
@@ -427,8 +447,8 @@ fn no_backup(store: &Store, at: Option<WallMillis>) -> OfflineError {
     }
 
     OfflineError::Refused(format!(
-        "the object store {} has no backup: brokers write backups with hanzo.backup.continuous=true or \
-         remote.log.storage.system.enable=true, unless hanzo.backup.interval.ms is 0",
+        "the object store {} has no backup: brokers write none with hanzo.backup.interval.ms=0, or with \
+         hanzo.backup.continuous=false and no tiered storage",
         store.url()
     ))
 }

@@ -10,8 +10,8 @@ use stream_metadata::config_def::StaticConfig;
 use stream_store_logic::backup::Contents;
 use stream_types::WallMillis;
 
-use super::partial;
 use super::plan::{PartitionPlan, Plan};
+use super::{inconsistent, partial};
 use crate::offline::stopped_node::{list, print_fact, print_line, short_list};
 
 /// `facts` are those that only a real run knows.
@@ -35,8 +35,9 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
         }
     }
     let empty = empty_topics(config, plan);
-    let empty = if empty.is_empty() { "none".to_owned() } else { format!("{} (at their last offsets)", list(&empty)) };
-    print_fact("empty topics", &empty);
+    let text = if empty.is_empty() { "none".to_owned() } else { format!("{} (at their last offsets)", list(&empty)) };
+    print_fact("empty topics", &text);
+    inconsistent::print(plan, &empty);
     let advanced = names(plan, |partition| partition.archived_end > partition.records.end);
     if let Some(advanced) = advanced {
         print_fact("archive", &format!("ahead of the backup, so offsets are skipped in {advanced}"));
