@@ -9,9 +9,11 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from lib.batch import Batch
+from lib.broker import wait_for
 from lib.clock import Clock
 from lib.produce import produce
 from lib.quorum import digests, new_producer_id, offline, put_back, snapshot
+from lib.rest import Rest
 from lib.router import Partition, Router
 from lib.transactional import TransactionalProducer, batches_of, is_commit
 from lib.wire import Connection
@@ -77,6 +79,30 @@ def test_running_producers_continue_and_no_id_is_issued_twice(cluster, tmp_path)
         assert leader_epoch(cluster) >= epoch + 1000
     # Each is beyond the whole block of the one before.
     assert issued[1] >= issued[0] + 1000 and issued[2] >= issued[1] + 1000, issued
+
+
+def test_no_schema_id_is_issued_twice(cluster, tmp_path):
+    broker = cluster.brokers[1]
+    assert Rest(broker.registry).register("kept", {"type": "string"}) == 1
+    backup = snapshot(cluster, 1, tmp_path / "backup")
+    issued = [Rest(broker.registry).register("lost", {"type": "number"})]
+
+    for kind in ("integer", "boolean"):
+        # Only the clock separates two restores of one snapshot, by one id a second.
+        earlier = time.time()
+        broker.kill()
+        put_back(backup, broker)
+        offline(broker.data, *RESTORE)
+        broker.start()
+        wait_for(lambda earlier=earlier: time.time() > earlier + 2, 10, "the clock has passed the issued ids")
+
+        assert Rest(broker.registry).register("kept", {"type": "string"}) == 1
+        skipped = Rest(broker.registry).register("new", {"type": kind})
+        assert skipped > 1_000_000
+        broker.restart()
+        issued += [skipped, Rest(broker.registry).register("next", {"type": "null"})]
+        assert issued[-1] == skipped + 1
+    assert len(set(issued)) == len(issued), issued
 
 
 @pytest.mark.parametrize("had_wrong_clock", [False, True], ids=["right-clock", "ids-ahead-of-the-clock"])

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lib.backups import CONTINUOUS, lose_volume, manifests, run, wait_for_tail
+from lib.backups import CONTINUOUS, lose_volume, manifests, run, wait_for_backup, wait_for_tail
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.object_store import ENVIRONMENT
@@ -75,7 +75,9 @@ def test_a_forgotten_disk_is_refilled_with_its_commits_and_schemas(node, bucket)
 
     assert committed(node, "orders") == 2
     assert read(node, "orders") == [b"a", b"b", b"c"]
-    assert node.rest().register("second", {"type": "number"}) == 2
+    assert node.rest().register("first", {"type": "string"}) == 1
+    # The lost disk may have had later ids.
+    assert node.rest().register("second", {"type": "number"}) > 1_000_000
     assert "orders-0 from offset 3" in findings(node, "lost-records")["orders"]
     assert any("lose its records, committed offsets and schemas" in line for line in broker.log_lines())
 
@@ -179,3 +181,24 @@ def test_sigterm_stops_a_restore_that_is_process_1(tmp_path, bucket):
         child = Path(f"/proc/{process.child.pid}/task/{process.child.pid}/children").read_text()
         os.kill(int(child), signal.SIGTERM)
         assert process.child.wait(20) == 128 + signal.SIGTERM
+
+
+@pytest.mark.parametrize("has_schemas", [True, False], ids=["with-schemas", "before-the-first-schema"])
+def test_two_restores_of_one_backup_issue_no_schema_id_twice(node_on, directory, has_schemas):
+    node = node_on(directory)
+    broker = node.brokers[1]
+    if has_schemas:
+        assert node.rest().register("kept", {"type": "string"}) == 1
+    wait_for_backup(node)
+    lose_volume(broker)
+
+    # Without further backups, the second restore gets the same records.
+    broker.settings["hanzo.backup.interval.ms"] = "0"
+    for block, kind in enumerate(("integer", "boolean"), start=1):
+        run(broker, "restore", "--force")
+        node.start()
+        assert node.rest().register("new", {"type": kind}) // 1_000_000 == block
+        assert node.rest().register(":.team:new", {"type": kind}) // 1_000_000 == block
+        if has_schemas:
+            assert node.rest().register("kept", {"type": "string"}) == 1
+        lose_volume(broker)

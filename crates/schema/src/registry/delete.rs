@@ -82,6 +82,6 @@ impl Registry {
         // The record of the subject's soft deletion would outlive every compaction.
         let is_last = self.versions(subject).is_some_and(|versions| versions.len() == numbers.len());
         let soft_deletion = is_last.then(|| record::tombstone(&record::delete_subject(subject, 0).key));
-        std::iter::once(record::highest_ids(ids)).chain(tombstones).chain(soft_deletion).collect()
+        std::iter::once(record::highest_ids(ids, self.id_floor)).chain(tombstones).chain(soft_deletion).collect()
     }
 }

@@ -23,6 +23,7 @@ mod references;
 mod register;
 mod replay;
 mod request;
+mod skip_ids;
 mod subject;
 mod validator_cache;
 
@@ -47,6 +48,8 @@ pub use validator_cache::{SchemaKey, ValidatorCache};
 pub struct Registry {
     subjects: BTreeMap<Subject, Arc<Versions>>,
     contexts: BTreeMap<Arc<str>, Arc<Context>>,
+    /// New ids are above this in every context, also in one that was created after the backup.
+    id_floor: i32,
     /// What was set for a subject, for a context, or (`None`) for all.
     configs: BTreeMap<Option<Subject>, Arc<config::Config>>,
     modes: BTreeMap<Option<Subject>, mode::Mode>,

@@ -49,6 +49,9 @@ pub(super) struct SchemaValue {
 pub(super) struct HighestIds {
     #[serde(default)]
     pub(super) highest_ids: Map<String, Value>,
+    /// Only after a restore. Release 0.9.0 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) id_floor: Option<i32>,
 }
 
 fn record(key: String, value: Option<Value>) -> SchemaRecord {
@@ -113,8 +116,9 @@ pub(super) fn mode(subject: Option<&Subject>, mode: Option<Mode>) -> SchemaRecor
 }
 
 /// Keeps the highest ids where no compaction takes them.
-pub(super) fn highest_ids<'a>(contexts: impl Iterator<Item = (&'a str, i32)>) -> SchemaRecord {
+pub(super) fn highest_ids<'a>(contexts: impl Iterator<Item = (&'a str, i32)>, id_floor: i32) -> SchemaRecord {
     let highest_ids = contexts.map(|(context, id)| (context.to_owned(), Value::from(id))).collect();
-    let value = serde_json::to_value(HighestIds { highest_ids }).expect("texts and numbers make JSON");
+    let id_floor = (id_floor > 0).then_some(id_floor);
+    let value = serde_json::to_value(HighestIds { highest_ids, id_floor }).expect("texts and numbers make JSON");
     record(r#"{"keytype":"NOOP","magic":0}"#.to_owned(), Some(value))
 }

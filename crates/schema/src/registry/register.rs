@@ -109,7 +109,7 @@ impl Registry {
 
     /// Lower ids are never assigned: one that looks free may belong to a deleted schema that records still name.
     fn next_id(&self, subject: &Subject) -> Result<i32, RegistryError> {
-        let last = self.contexts.get(subject.context()).map_or(0, |context| context.id_max);
+        let last = self.contexts.get(subject.context()).map_or(0, |context| context.id_max).max(self.id_floor);
         last.checked_add(1).ok_or_else(|| {
             RegistryError::not_permitted(format!(
                 "No schema id is left after {last}; register in another context, or in IMPORT mode with an unused id"

@@ -72,6 +72,7 @@ impl Registry {
             }
             ("NOOP", _) => {
                 let ids: HighestIds = value.map(|value| read("value", value)).transpose()?.unwrap_or_default();
+                self.id_floor = self.id_floor.max(ids.id_floor.unwrap_or_default());
                 for (context, id) in ids.highest_ids {
                     let id = id.as_i64().and_then(|id| i32::try_from(id).ok()).unwrap_or_default();
                     self.note_id(&context.into(), id);

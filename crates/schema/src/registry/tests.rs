@@ -1,6 +1,7 @@
 //! Scripts of requests, each answered and replayed as a broker does it.
 
 use serde_json::{Value, json};
+use stream_types::WallMillis;
 
 use super::*;
 
@@ -13,7 +14,11 @@ struct Book {
 
 impl Book {
     fn ask(&mut self, request: Request) -> Result<Value, RegistryError> {
-        let Decision { records, answer } = self.registry.decide(&request)?;
+        self.ask_after_restores(&request, 0)
+    }
+
+    fn ask_after_restores(&mut self, request: &Request, restores: u32) -> Result<Value, RegistryError> {
+        let Decision { records, answer } = self.registry.decide_after_restores(request, restores, WallMillis(0))?;
         for record in records {
             self.registry.replay(&record.key, record.value.as_deref()).unwrap();
             self.log.push(record);
@@ -197,4 +202,25 @@ fn strange_names_and_records_are_refused() {
         assert!(registry.replay(key.as_bytes(), Some(value.as_bytes())).is_err());
     }
     assert_eq!(registry.schema_count(), 0);
+}
+
+#[test]
+fn the_first_change_after_a_restore_skips_ids_in_every_context_for_good() {
+    let mut book = Book::default();
+    let schema = |name: &str| event(&json!({name: {}}));
+    book.register("kept", &schema("a")).unwrap();
+    book.register("obsolete", &schema("b")).unwrap();
+
+    let known = Request::Register { subject: subject("kept"), schema: json_schema(&schema("a")), normalize: false };
+    assert_eq!(book.ask_after_restores(&known, 1).unwrap()["id"], 1);
+    assert_eq!(book.log.len(), 2, "a read-only registry must still return a known schema's id");
+
+    // The permanent deletion replaces the record of the skip.
+    book.ask_after_restores(&delete("obsolete", false), 1).unwrap();
+    book.ask(delete("obsolete", true)).unwrap();
+
+    let mut book = book.compacted();
+    assert_eq!(book.register("new", &schema("c")).unwrap()["id"], 1_000_001);
+    assert_eq!(book.register(":.team:new", &schema("c")).unwrap()["id"], 1_000_001);
+    assert_eq!(book.register("other", &schema("a")).unwrap()["id"], 1);
 }

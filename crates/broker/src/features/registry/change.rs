@@ -8,7 +8,7 @@ use stream_types::{ErrorCode, Offset, PartitionIndex, Uuid};
 use tokio::task::spawn_blocking;
 
 use super::forward::STORE_ERROR;
-use super::{REPLAY_WAIT_MAX, Schemas, SchemasPartition, Served, check_failed, timed_out};
+use super::{REPLAY_WAIT_MAX, Schemas, SchemasPartition, Served, check_failed, restores, timed_out};
 use crate::coordinators::internal_topics;
 
 impl Schemas {
@@ -43,9 +43,13 @@ impl Schemas {
         if !self.wait_for(topic, end, REPLAY_WAIT_MAX).await {
             return Err(timed_out("_schemas is not fully replicated yet"));
         }
+
         let is_registration = matches!(request, Request::Register { .. });
         let registry = self.registry();
-        let decided = spawn_blocking(isolated_fn(move || registry.decide(&request))).await;
+        let restores = restores::since_last_record(&self.context.image(), reader);
+        let now = self.context.clock.wall();
+        let decide = move || registry.decide_after_restores(&request, restores, now);
+        let decided = spawn_blocking(isolated_fn(decide)).await;
         let decision = decided.unwrap_or_else(|_| Err(check_failed()))?;
         if decision.records.is_empty() {
             return Ok(Some(Served { response: decision.answer, is_changed: false, topic, end }));
@@ -63,22 +67,18 @@ impl Schemas {
 
         let mut builder = BatchBuilder::new();
         for record in &decision.records {
-            builder.push(self.context.clock.wall().0, Some(&record.key), record.value.as_deref(), &[]);
+            builder.push(now.0, Some(&record.key), record.value.as_deref(), &[]);
         }
         let count = i64::from(builder.record_count());
         let end = match internal_topics::append(partition, builder).await {
             Ok(base) => base.plus(count),
             Err(ErrorCode::NotLeaderOrFollower) => return Ok(None),
-            Err(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge) => {
-                return Err(RegistryError::new(
-                    42201,
-                    "Invalid schema: it is larger than a record of _schemas may be (max.message.bytes)",
-                ));
-            }
-            Err(error) => {
-                return Err(RegistryError::new(STORE_ERROR, format!("the change could not be stored: {error}")));
-            }
+            Err(error) => return Err(append_failed(error)),
         };
+        if restores > 0 {
+            tracing::info!("schema ids skip ahead, because {SCHEMAS_TOPIC} was restored or may have lost records");
+        }
+
         self.wait_for(topic, end, REPLAY_WAIT_MAX).await;
         Ok(Some(Served { response: decision.answer, is_changed: true, topic, end }))
     }
@@ -95,5 +95,15 @@ impl Schemas {
             stream_admin::figure::size(bytes_max)
         );
         Err(RegistryError::new(42205, message))
+    }
+}
+
+fn append_failed(error: ErrorCode) -> RegistryError {
+    match error {
+        ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => RegistryError::new(
+            42201,
+            "Invalid schema: it is larger than a record of _schemas may be (max.message.bytes)",
+        ),
+        _ => RegistryError::new(STORE_ERROR, format!("the change could not be stored: {error}")),
     }
 }

@@ -11,6 +11,7 @@ mod protected;
 mod read_on_leader;
 mod replay_local;
 mod replay_remote;
+mod restores;
 mod schemas;
 mod submit;
 
