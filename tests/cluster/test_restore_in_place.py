@@ -251,7 +251,8 @@ def test_an_incomplete_backup_is_named(cluster):
     broker.stop()
     assert "warning" not in offline(broker.data, *RESTORE, "--dry-run")
     shutil.rmtree(broker.data / "orders-1")
-    assert "the backup has no log of orders-1;" in offline(broker.data, *RESTORE, "--dry-run")
+    assert "the backup has no log of orders-1;" in offline(broker.data, *RESTORE, "--dry-run", status=5)
+    assert "the backup has no log of orders-1;" in offline(broker.data, *RESTORE)
 
 
 def test_backup_and_restore_under_load(cluster, tmp_path, topic_name, seed):

@@ -132,7 +132,7 @@ def test_a_backup_with_a_wrong_header_is_restored(node_on, directory, position):
     piece["blob"]["checksum"] = crc32c.crc32c(directory.read(key))
     directory.write(manifest_key, gzip.compress(json.dumps(manifest).encode()))
 
-    report = run(broker, "restore", "--dry-run")
+    report = run(broker, "restore", "--dry-run", status=5)
     assert "the backup is damaged" in report
     assert key in report
     for flags in ([], ["--skip-damaged"]):

@@ -213,7 +213,7 @@ def test_a_partition_that_neither_the_checkpoint_nor_the_tail_has_is_named(node_
     entry |= {"leader_epoch": -1, "end": 0, "pieces": [], "tail": {"chain": manifest["tail"]["chain"], "from": 0, "until": 0}}
     manifest["tail"]["next"] = 1_000_000
     directory.write(key, gzip.compress(json.dumps(manifest).encode()))
-    report = run(broker, "restore", "--dry-run")
+    report = run(broker, "restore", "--dry-run", status=5)
     assert "warning: no backup has orders-0" in report and "the backup lacks partitions" in report, report
 
 

@@ -80,14 +80,14 @@ def check_a_dry_run_names_bad_segments(broker, store) -> None:
             store.delete(key)
         else:
             store.write(key, intact[:-1])
-        report = run(broker, "restore", "--dry-run")
+        report = run(broker, "restore", "--dry-run", status=5)
         [warning] = re.findall("^warning: .*", report, re.MULTILINE)
         assert key in warning and word in warning and "audit_log-0" in warning and "the backup is damaged" in report
         store.write(key, intact)
     logs = {key: store.read(key) for key in store.keys("tier/") if key.endswith(".log")}
     for key in logs:
         store.delete(key)
-    report = run(broker, "restore", "--dry-run")
+    report = run(broker, "restore", "--dry-run", status=5)
     assert len(logs) > 1 and all(key in report for key in logs), report
     for key, intact in logs.items():
         store.write(key, intact)
@@ -253,7 +253,7 @@ def test_a_damaged_backup_is_replaced_by_the_previous_one_or_named(node_on, stor
         intact = store.read(key)
         for harm, word in ((store.damage, "damaged"), (store.delete, "missing")):
             harm(key)
-            report = run(broker, "restore", "--dry-run")
+            report = run(broker, "restore", "--dry-run", status=5)
             [warning] = re.findall("^warning: .*", report, re.MULTILINE)
             assert "the backup is damaged" in report and "intact" not in report
             assert key in warning and word in warning and "the previous backup of broker 1 is used" in warning

@@ -129,8 +129,8 @@ Examples:
   hanzo-stream restore --in-place --data-dir /var/lib/hanzo-stream
       after a volume snapshot of a single node was put there, and before the broker starts
 
-Exit status: 0 done, 2 refused (such as a directory with data), 4 the backup is damaged or
-the storage failed.";
+Exit status: 0 done, 2 refused (such as a directory with data), 4 the backup cannot be
+restored or the storage failed, 5 --dry-run found that it can, but is damaged or incomplete.";
 
 const RECOVER_QUORUM_EXAMPLES: &str = "\
 Examples:

@@ -56,6 +56,9 @@ pub enum OfflineError {
         "{0}; nothing was changed, because --if-empty accepts no loss: run restore without it, first with --dry-run"
     )]
     Incomplete(String),
+    /// A dry run has found that a restore would succeed, but with warnings of damage or of missing partitions.
+    #[error("the backup is damaged or incomplete: see the warnings")]
+    FailedDryRun,
     /// A log cannot be filled from the object store.
     #[error(transparent)]
     Restore(#[from] RestoreError),
@@ -83,8 +86,12 @@ impl OfflineError {
         OfflineError::Write(error.to_string())
     }
 
-    /// 2 for a refusal, 4 when the storage failed.
+    /// 2 for a refusal, 4 when the storage failed, 5 when a dry run has found a damaged or incomplete backup.
     pub fn exit_code(&self) -> ExitCode {
-        ExitCode::from(if matches!(self, OfflineError::Refused(_)) { 2 } else { 4 })
+        ExitCode::from(match self {
+            OfflineError::Refused(_) => 2,
+            OfflineError::FailedDryRun => 5,
+            _ => 4,
+        })
     }
 }

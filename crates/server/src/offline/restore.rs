@@ -21,7 +21,7 @@ use super::{committed_offsets, evict_members, share_state};
 /// of groups, and lowers committed offsets to the log ends.
 ///
 /// # Errors
-/// When the directories are not all those of a stopped single node, or the storage fails.
+/// When the directories are not all those of a stopped single node, or the storage fails. A dry run also fails if a log is missing.
 pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), OfflineError> {
     let node = StoppedNode::open(config)?;
     check_alone(&node)?;
@@ -60,7 +60,7 @@ pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), Offl
         );
     }
     print_line(if dry_run { "this was a dry run; nothing was changed" } else { "restored; start the broker" });
-    Ok(())
+    if dry_run && !missing.is_empty() { Err(OfflineError::FailedDryRun) } else { Ok(()) }
 }
 
 /// No reason to refuse: a snapshot also lacks the logs of a topic that was just being created.

@@ -80,7 +80,8 @@ pub fn list_backups(config: &ServerConfig) -> Result<serde_json::Value, OfflineE
 /// Restores a backup as a cluster of one node.
 ///
 /// # Errors
-/// When a directory has data, the store has no intact backup, or the storage fails.
+/// When a directory has data, the store has no intact backup, or the storage fails. A dry run also fails for damage that a
+/// restore would only warn of.
 pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Result<(), OfflineError> {
     if options.if_empty && !if_empty::is_needed(config)? {
         return Ok(());
@@ -220,9 +221,11 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
     plan.warnings.extend(unreadable);
     report::print(config, &plan, &[]);
 
-    let state = if !plan.warnings.is_empty() {
+    let is_damaged = !plan.warnings.is_empty();
+    let lacks_partitions = plan.partitions.iter().any(|partition| !partition.has_backup);
+    let state = if is_damaged {
         "is damaged (see the warnings)"
-    } else if plan.partitions.iter().any(|partition| !partition.has_backup) {
+    } else if lacks_partitions {
         "lacks partitions (see the warnings)"
     } else if plan.shortfall.is_some() {
         "is intact, but older than asked for (see the warnings)"
@@ -233,7 +236,9 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
     print_line(&format!(
         "this was a dry run, and nothing was changed: the backup {state}; tiered segments were listed, not read"
     ));
-    Ok(())
+
+    // Nobody reads the warnings of a scheduled rehearsal. A shortfall is no fault of the backup: the broker may have been idle.
+    if is_damaged || lacks_partitions { Err(OfflineError::FailedDryRun) } else { Ok(()) }
 }
 
 /// Without it, as after damage, the broker's first checkpoint copies every object.
