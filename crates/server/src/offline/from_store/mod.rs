@@ -9,6 +9,7 @@
 
 mod downloads;
 mod if_empty;
+mod inconsistent;
 mod later;
 mod logs;
 mod partial;
