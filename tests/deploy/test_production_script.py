@@ -12,7 +12,7 @@ from cryptography import x509
 
 from lib.broker import REPOSITORY, release_binary
 from lib.chart import install
-from lib.manifests import DEPLOY
+from lib.manifests import DEPLOY, environment
 
 ENVIRONMENT = {"PATH": os.environ["PATH"], "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
 HOSTS = ["kafka-1:a", "kafka-2:b", "10.0.0.3:c"]
@@ -43,6 +43,8 @@ def test_the_files_of_machines_pass_the_brokers_check_also_after_a_renewal(tmp_p
     assert run(DEPLOY / "production", "broker", out, "kafka-4:a").returncode == 0
     assert "exists" in run(DEPLOY / "production", "broker", out, "kafka-4:a").stderr
     assert "node.id=4\nbroker.rack=a\n" in (out / "kafka-4/server.properties").read_text()
+    for file in ("kafka-1/server.properties", "kafka-4/server.properties", "clone.properties"):
+        assert "\nremote.log.storage.system.enable=true\n" in (out / file).read_text()
     for host in ("kafka-1", "10.0.0.3", "kafka-4"):
         assert names(out / host / "node.pem") == {host, "kafka.example", "10.0.0.9"}
 
@@ -56,7 +58,9 @@ def test_the_files_of_machines_pass_the_brokers_check_also_after_a_renewal(tmp_p
 
 def test_the_values_of_helm_render_without_a_warning(tmp_path):
     assert run(DEPLOY / "production", "helm", tmp_path / "out", "s3://backups/a", "orders", "hanzo").returncode == 0
-    assert "WARNING" not in install(f"-f {DEPLOY}/helm/hanzo-stream/values-production.yaml -f {tmp_path}/out/values.yaml")[1]
+    objects, notes = install(f"-f {DEPLOY}/helm/hanzo-stream/values-production.yaml -f {tmp_path}/out/values.yaml")
+    assert "WARNING" not in notes
+    assert environment(objects)["KAFKA_CFG_REMOTE_LOG_STORAGE_SYSTEM_ENABLE"] == "true"
 
 
 def test_helms_certificate_is_renewed_with_its_names_and_without_the_passwords(tmp_path):

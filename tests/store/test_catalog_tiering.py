@@ -1,5 +1,7 @@
 """`tiering` in the catalog, and the topics that a restore would return empty."""
 
+import re
+
 from lib.backups import NOT_CONTINUOUS, SETTINGS, lose_volume, run, wait_for_backup
 from lib.catalog import CATALOG
 from lib.health import status
@@ -10,6 +12,7 @@ from lib.transactional import TransactionalProducer
 from .test_restore import TIERED, committed, producer_of, read, send
 
 EMPTY = "untiered"
+SKIPPED = "'tiering: optional' is skipped for"
 
 
 def test_the_shipped_catalog_tiers_all_its_topics_where_it_can(start_node, directory, tmp_path):
@@ -19,6 +22,8 @@ def test_the_shipped_catalog_tiers_all_its_topics_where_it_can(start_node, direc
     node, own = start_node(NOT_CONTINUOUS | directory.settings()), tmp_path / "own.yaml"
     own.write_text("topics: {orders: {tiering: required}}")
     assert "remote.storage.enable" not in node.command("apply", CATALOG, "--only", "topics")
+    for command in ("plan", "apply"):
+        assert re.search(f"note: {SKIPPED} .*billing_events", node.command(command, CATALOG, "--only", "topics"))
     assert "tiered storage is disabled" in node.refusal("apply", own)
     assert notes() == ""
 
@@ -26,7 +31,7 @@ def test_the_shipped_catalog_tiers_all_its_topics_where_it_can(start_node, direc
     node.brokers[1].settings |= SETTINGS
     node.start()
     assert "audit_log, billing_events" in notes()
-    node.command("apply", CATALOG, "--only", "topics")
+    assert SKIPPED not in node.command("apply", CATALOG, "--only", "topics")
     assert "nothing to do" in node.command("plan", CATALOG, "--only", "topics", "--prune")
     assert notes() == ""
     node.command("apply", own)

@@ -1,4 +1,4 @@
-# Three brokers with TLS, logins, ACLs, a continuous backup and alerts. docs/production-helm.md creates the Secrets, and
+# Three brokers with TLS, logins, ACLs, tiering, a continuous backup and alerts. docs/production-helm.md creates the Secrets, and
 # sets what is yours: the image, clusterId, the volumes' size, objectStore.url and the labels that your Prometheus selects.
 replicaCount: 3
 rack:
@@ -26,6 +26,7 @@ config:
 objectStore:
   existingSecret: stream-secrets
   continuousBackup: true
+  tieredStorage: true
 
 metrics:
   serviceMonitor:

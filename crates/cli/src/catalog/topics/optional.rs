@@ -43,6 +43,7 @@ pub(super) async fn drop_unavailable(
             ));
         }
     };
+    let mut untiered = Vec::new();
     for topic in topics {
         if wants_archive(topic) && of_broker("hanzo.store.url").is_none_or(str::is_empty) {
             topic.archive = None;
@@ -51,7 +52,18 @@ pub(super) async fn drop_unavailable(
         if wants_tiering(topic) && !of_broker("remote.log.storage.system.enable").is_some_and(is_true) {
             topic.tiering = None;
             note("tiering", &topic.name);
+            untiered.push(topic.name.clone());
         }
+    }
+
+    // The plan still shows these topics' `local.retention.*`, which would suggest that their disk usage is limited.
+    if entries.is_some() && !untiered.is_empty() {
+        notes.push(format!(
+            "'tiering: optional' is skipped for {}, because broker {broker_id} lacks \
+             remote.log.storage.system.enable=true; local.retention.bytes and local.retention.ms have no effect, so \
+             the disks must hold the whole retention",
+            untiered.join(", ")
+        ));
     }
     Ok(notes)
 }
