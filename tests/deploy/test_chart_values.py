@@ -7,7 +7,7 @@ import re
 import pytest
 
 from lib.chart import install, refusal
-from lib.manifests import documented, only
+from lib.manifests import container, documented, environment, only
 
 USERS = "--set sasl.client.users={a},sasl.existingSecret=logins"
 TLS = "--set tls.existingSecret=tls"
@@ -119,3 +119,32 @@ def test_a_wrong_type_is_named(value, message):
 def test_the_storage_class(values, expected):
     [claim] = only(install(f"--set {values}")[0], "StatefulSet")["spec"]["volumeClaimTemplates"]
     assert claim["spec"].get("storageClassName") == expected
+
+
+def test_a_repeated_variable_replaces_that_of_the_chart():
+    extra = [
+        {"name": "PORT", "value": "9000"},
+        {"name": "KAFKA_CFG_HANZO_HTTP_LISTENER", "value": ":$(PORT)"},
+        {"name": "KAFKA_CFG_LISTENERS", "value": "$(KAFKA_CFG_LISTENERS),MORE://:9095"},
+        {"name": "KAFKA_CFG_NODE_ID", "value": "7"},
+    ]
+    flags = "--set rack.names={a}"
+    own = environment(install(flags)[0])
+    objects, _ = install(f"{flags} --set-json 'extraEnvVars={json.dumps(extra)}'")
+
+    names = [entry["name"] for entry in container(objects)["env"]]
+    assert len(names) == len(set(names))
+    assert environment(objects) == own | {
+        "PORT": "9000",
+        "KAFKA_CFG_HANZO_HTTP_LISTENER": ":$(PORT)",
+        "KAFKA_CFG_LISTENERS": own["KAFKA_CFG_LISTENERS"] + ",MORE://:9095",
+        "KAFKA_CFG_NODE_ID": "7",
+    }
+
+    # Kubernetes expands $(NAME) only from the variables above.
+    assert names.index("PORT") < names.index("KAFKA_CFG_HANZO_HTTP_LISTENER")
+    assert names.index("KAFKA_CFG_NODE_ID") < names.index("KAFKA_CFG_BROKER_RACK")
+
+
+def test_a_repeated_variable_cannot_extend_a_reference_of_the_chart():
+    assert "give the whole value" in refusal(f"{SSL} {variable('POD_NAME', '$(POD_NAME)-a')}")

@@ -70,7 +70,7 @@ config: {}
 # Also applies the broker keys in Bitnami's values, such as extraConfig and logRetentionHours (docs/moving-from-kafka.md).
 useBitnamiConfig: false
 
-# As in a pod's manifest.
+# As in a pod's manifest. A variable replaces the chart's of the same name.
 extraEnvVars: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -20,7 +20,7 @@
 {{- end }}
 {{- end }}
 
-{{- define "hanzo-stream.env" -}}
+{{- define "hanzo-stream.env.own" -}}
 {{- $speaksTls := include "hanzo-stream.tls" . }}
 {{- $logsIn := include "hanzo-stream.sasl" . }}
 {{- $https := and $speaksTls $logsIn }}
@@ -52,8 +52,43 @@
   valueFrom:
     fieldRef: {fieldPath: metadata.name}
 {{- end }}
-{{- with .Values.extraEnvVars }}
-{{- toYaml . | nindent 0 }}
+{{- end }}
+
+{{/* The chart's variables, and then extraEnvVars. Helm 4 refuses a name that is listed twice, so the user's replaces the chart's. */}}
+{{- define "hanzo-stream.env" -}}
+{{- $own := include "hanzo-stream.env.own" . }}
+{{- if not .Values.extraEnvVars }}
+{{- $own }}
+{{- else }}
+{{- $extra := deepCopy .Values.extraEnvVars }}
+{{- $byName := dict }}
+{{- range $extra }}{{ $_ := set $byName (toString .name) . }}{{ end }}
+{{- $variables := list }}
+{{- $moved := list }}
+{{- range fromYamlArray $own }}
+{{- $reference := printf "$(%s)" .name }}
+{{- $replacement := get $byName .name }}
+{{- if not $replacement }}
+{{- $variables = append $variables . }}
+{{- else }}
+{{- /* A value that extends the chart's, as in "$(KAFKA_CFG_LISTENERS),MORE://:9095", has nothing left to refer to. */}}
+{{- if contains $reference (toString $replacement.value) }}
+{{- if not (hasKey . "value") }}
+{{- fail (printf "%s in extraEnvVars replaces the chart's variable, so it cannot refer to %s: give the whole value" .name $reference) }}
+{{- end }}
+{{- $_ := set $replacement "value" (replace $reference (toString .value) $replacement.value) }}
+{{- end }}
+{{- /* Kubernetes expands $(NAME) only from the variables above, so one that the chart refers to keeps its position. */}}
+{{- if contains $reference $own }}
+{{- $variables = append $variables $replacement }}
+{{- $moved = append $moved .name }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- range $extra }}
+{{- if not (has .name $moved) }}{{ $variables = append $variables . }}{{ end }}
+{{- end }}
+{{- toYaml $variables }}
 {{- end }}
 {{- end }}
 
