@@ -228,6 +228,9 @@ pub struct TopicStatus {
     pub only_here: Option<i64>,
     #[serde(default)]
     pub only_in_source: Option<i64>,
+    /// A planned promotion first verifies the keys of such a topic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_compacted: bool,
     pub partitions: Vec<PartitionStatus>,
 }
 

@@ -187,7 +187,7 @@ impl Round {
         mirrors.sort_by_key(|(topic, _)| &topic.name);
         let is_source_restored = crate::history::has_restored_source(image);
         for (topic, mirror) in mirrors {
-            let described = self.topic(image, topic, mirror);
+            let described = self.topic(image, config, topic, mirror);
             status.problems.extend(self.problem(topic, mirror, is_source_restored));
             if let Some(mut message) = self.progress.second_copy(image, topic) {
                 if let Some(retention_ms) = tombstones::retention_ms(image, config, &topic.name) {
@@ -217,7 +217,13 @@ impl Round {
         Some(Finding::of(&ProblemKind::MirrorLastCopy, &topic.name, message))
     }
 
-    fn topic(&self, image: &MetadataImage, topic: &TopicImage, mirror: &MirrorTopic) -> TopicStatus {
+    fn topic(
+        &self,
+        image: &MetadataImage,
+        config: &StaticConfig,
+        topic: &TopicImage,
+        mirror: &MirrorTopic,
+    ) -> TopicStatus {
         let reports = || {
             topic.partitions.keys().map(|index| self.progress.get(topic, *index).filter(|_| mirror.state.is_copying()))
         };
@@ -255,6 +261,7 @@ impl Round {
             awaits_demotion,
             only_here: unshared.map(|it| it.here),
             only_in_source: unshared.map(|it| it.there),
+            is_compacted: tombstones::retention_ms(image, config, &topic.name).is_some(),
             name: topic.name.to_string(),
             state: mirror.state.name().to_owned(),
             reason: (mirror.state == MirrorState::Failed).then(|| mirror.reason.clone()),

@@ -4,7 +4,7 @@ use stream_metadata::config_def::{StaticConfig, effective_topic_config};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::mirror::COPY_WINDOW_MILLIS_MIN;
 
-use crate::review::TopicFacts;
+use crate::review::{TopicFacts, list};
 
 /// A copy may well take longer than this (milliseconds).
 const SHORT_RETENTION_MS: i64 = 3_600_000;
@@ -36,8 +36,25 @@ pub(crate) fn short_retention_ms(image: &MetadataImage, topic: &TopicFacts) -> O
     (is_compacted && !is_copied && retention_ms < SHORT_RETENTION_MS).then_some(retention_ms)
 }
 
+/// The warning of a forced promotion, if any of these topics is a compacted mirror.
+pub fn unverified_warning(image: &MetadataImage, config: &StaticConfig, topics: &[String]) -> Option<String> {
+    let is_compacted_mirror = |name: &str| image.is_mirror(name) && retention_ms(image, config, name).is_some();
+    let compacted: Vec<String> = topics.iter().filter(|name| is_compacted_mirror(name)).cloned().collect();
+    let all = list(compacted.iter().cloned())?;
+
+    let was_slow = |name: &str| image.topic(name).is_some_and(|topic| may_keep_deleted_keys(image, config, topic));
+    let reason = match list(compacted.into_iter().filter(|name| was_slow(name))) {
+        Some(slow) => format!(", and the copy of {slow} may have taken longer than delete.retention.ms"),
+        None => String::new(),
+    };
+    Some(format!(
+        "a forced promotion cannot verify the keys of {all}{reason}; once the source can be read, \
+         'hanzo-stream mirror verify' prints a key that it has deleted and that has remained here"
+    ))
+}
+
 /// Whether a copy was allowed more time than the source keeps its tombstones.
-pub fn may_keep_deleted_keys(image: &MetadataImage, config: &StaticConfig, topic: &TopicImage) -> bool {
+fn may_keep_deleted_keys(image: &MetadataImage, config: &StaticConfig, topic: &TopicImage) -> bool {
     let Some(retention_ms) = retention_ms(image, config, &topic.name) else { return false };
     let was_slow = topic.partitions.keys().any(|index| image.mirror_partition(topic.id, *index).copy_window_ms > 0);
 

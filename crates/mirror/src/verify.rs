@@ -27,7 +27,8 @@ pub struct Record {
 #[derive(Debug, Default)]
 pub struct Comparison {
     is_compacted: bool,
-    /// The offset of each key's last value in the source and here; `None` after a tombstone.
+    /// The offset of each key's last value in the source and here; `None` after a tombstone. A key that both have
+    /// deleted has no entry, so that memory grows only with the live keys.
     last_values: HashMap<Vec<u8>, [Option<i64>; 2]>,
     /// Records that both have.
     pub compared: u64,
@@ -62,6 +63,9 @@ impl Comparison {
             let sides = self.last_values.entry(key.to_vec()).or_default();
             for (last, record) in sides.iter_mut().zip([source, own]) {
                 *last = record.map_or(*last, |record| record.value.as_ref().map(|_| offset));
+            }
+            if *sides == [None, None] {
+                self.last_values.remove(&key[..]);
             }
         }
         Ok(())
@@ -122,5 +126,19 @@ mod tests {
 
         comparison.add(None, Some(&record(1, None))).unwrap();
         assert_eq!(comparison.differing_key(), None);
+    }
+
+    #[test]
+    fn a_key_takes_no_memory_once_both_have_deleted_it() {
+        let mut comparison = Comparison::new(true);
+        let value = record(0, Some("value"));
+        comparison.add(Some(&value), Some(&value)).unwrap();
+
+        comparison.add(Some(&record(1, None)), None).unwrap();
+        assert!(comparison.kept_key().is_some());
+
+        let tombstone = record(2, None);
+        comparison.add(Some(&tombstone), Some(&tombstone)).unwrap();
+        assert!(comparison.last_values.is_empty());
     }
 }

@@ -1,4 +1,5 @@
 //! `mirror promote`. The brokers decide; the command waits, and cancels what is not done in time.
+//! Before that it verifies the keys of compacted topics, which takes reading their records in both clusters.
 
 use std::collections::BTreeSet;
 
@@ -43,6 +44,9 @@ pub struct PromoteArguments {
     /// Do not wait for a demotion, but until the source has had no writes for this long [default: 10s for Apache Kafka]
     #[arg(long, value_name = "TIME", conflicts_with = "force", value_parser = quiet_millis)]
     quiet_time: Option<u32>,
+    /// Do not search compacted topics for keys that the source has deleted
+    #[arg(long, conflicts_with = "force")]
+    no_verify: bool,
     /// Check whether the topics could be promoted now, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -57,8 +61,16 @@ fn quiet_millis(text: &str) -> Result<u32, String> {
 pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
     let session = Session::new(&arguments.connection, "promoting")?;
     if arguments.force || arguments.dry_run {
-        return promote(&session, arguments).await;
+        // A dry run verifies last, so that it names other obstacles without reading any records.
+        Box::pin(promote(&session, arguments)).await?;
+        return Box::pin(verify_keys(&session, arguments)).await;
     }
+
+    // The brokers complete a requested promotion by themselves, so this cannot wait until then. It takes none of the
+    // promotion's time, and Ctrl-C has nothing to cancel yet.
+    Box::pin(verify_keys(&session, arguments)).await?;
+    let session = session.next_step("promoting");
+
     let listen = |kind| signal(kind).tried(|| "listening for Ctrl-C".to_owned());
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     let mut promotion = Box::pin(promote(&session, arguments));
@@ -71,6 +83,36 @@ pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
         }
     }
     Err(session.refused("interrupted twice; the promotion may still complete within 20 seconds"))
+}
+
+/// Refuses if a compacted topic has a key that the source lacks, or if that cannot be ruled out.
+async fn verify_keys(session: &Session, arguments: &PromoteArguments) -> Result<(), CliError> {
+    if arguments.force || arguments.no_verify {
+        return Ok(());
+    }
+
+    let status = session.status(false).await?;
+    let selected: BTreeSet<&String> = arguments.selection.topics.iter().collect();
+    let compacted: Vec<String> = status
+        .copying()
+        .filter(|topic| topic.is_compacted && (arguments.selection.all || selected.contains(&topic.name)))
+        .map(|topic| topic.name.clone())
+        .collect();
+    if compacted.is_empty() {
+        return Ok(());
+    }
+
+    let verification = session.next_step("verifying compacted topics");
+    match Box::pin(super::verify::deleted_keys(verification, compacted)).await {
+        Ok(keys) if keys.is_empty() => Ok(()),
+        Ok(keys) => Err(session.refused(format!(
+            "refused: {}; if the source has deleted the key, delete its topic here and copy it again with \
+             'mirror start TOPIC'; if the source has lost it, use --no-verify to keep it",
+            summary(&keys)
+        ))),
+        Err(error) => Err(session
+            .refused(format!("{error}; --no-verify skips this step; if the source is lost for good, use --force"))),
+    }
 }
 
 async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), CliError> {

@@ -49,6 +49,17 @@ impl Session {
         })
     }
 
+    /// A session for the next step of the command, whose timeout begins now.
+    pub(super) fn next_step(&self, tried: &'static str) -> Session {
+        Session {
+            client: Client::new(self.client.config().clone()),
+            tried,
+            timeout: self.timeout,
+            clock: Clock::start(),
+            is_interrupted: AtomicBool::new(false),
+        }
+    }
+
     pub(super) fn elapsed(&self) -> Duration {
         self.clock.monotonic().0
     }

@@ -1,4 +1,5 @@
 //! `mirror verify`: reads this cluster as a consumer, and the source through a broker.
+//! `mirror promote` uses the same comparison to find deleted keys.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -44,7 +45,25 @@ pub struct VerifyArguments {
 
 struct Verifier {
     session: Session,
+    scope: Scope,
     bar: ProgressBar,
+}
+
+/// What is reported, besides records that differ.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// Every key whose last values differ, and records that the source has lost.
+    All,
+    /// Keys that have a value only here.
+    DeletedKeys,
+}
+
+/// The first difference of a partition, as text.
+enum Difference {
+    /// The logs have other records or other bounds.
+    Records(String),
+    /// The logs agree, except for a key's last value.
+    Key(String),
 }
 
 /// The records of one partition in one cluster. One batch at a time is decompressed.
@@ -61,15 +80,16 @@ struct Reader<'a> {
 pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), CliError> {
     let session = Session::new(&arguments.connection, "verifying the mirror")?;
     let SourceRanges { ranges, unreadable } = source_ranges(&session, arguments.topics.clone()).await?;
-    let bar = progress::records(Some(ranges.iter().map(|range| range.end.abs_diff(range.start)).sum()));
-    let verifier = Verifier { session, bar };
+    let verifier = Verifier::new(session, Scope::All, &ranges);
     let mut results: BTreeMap<String, (u64, Vec<String>)> =
         unreadable.into_iter().map(|(topic, error)| (topic, (0, vec![error]))).collect();
     for range in ranges {
         let (compared, difference) = verifier.partition(range.clone()).await?;
         let (records, differences) = results.entry(range.topic).or_default();
         *records += compared;
-        differences.extend(difference.map(|difference| format!("partition {}: {difference}", range.partition)));
+        if let Some(Difference::Records(text) | Difference::Key(text)) = difference {
+            differences.push(format!("partition {}: {text}", range.partition));
+        }
     }
     verifier.bar.finish_and_clear();
     if arguments.connection.is_json() {
@@ -93,17 +113,54 @@ pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), CliError> {
     verifier.session.check(results.iter().filter_map(|(topic, (_, found))| Some((topic, found.first()?))))
 }
 
+/// For each of these topics that has one, the first key that has a value here and none in the source.
+///
+/// # Errors
+/// When a topic cannot be compared up to the source's end.
+pub(super) async fn deleted_keys(session: Session, topics: Vec<String>) -> Result<BTreeMap<String, String>, CliError> {
+    let SourceRanges { ranges, unreadable } = source_ranges(&session, topics).await?;
+    session.check(&unreadable)?;
+
+    let verifier = Verifier::new(session, Scope::DeletedKeys, &ranges);
+    let mut found = BTreeMap::<String, String>::new();
+    for range in ranges {
+        // The remedy copies all partitions of a topic again, so one key is enough.
+        if found.contains_key(&range.topic) {
+            continue;
+        }
+
+        let (_, difference) = verifier.partition(range.clone()).await?;
+        let SourceRange { topic, partition, .. } = range;
+        match difference {
+            Some(Difference::Key(text)) => _ = found.insert(topic, format!("partition {partition}: {text}")),
+            Some(Difference::Records(text)) => {
+                return Err(verifier.session.refused(format!("{topic}: partition {partition}: {text}")));
+            }
+            None => {}
+        }
+    }
+
+    verifier.bar.finish_and_clear();
+    Ok(found)
+}
+
 async fn source_ranges(session: &Session, topics: Vec<String>) -> Result<SourceRanges, CliError> {
     Ok(session.call(MessageKind::MirrorVerify, &VerifyRequest::Ranges(topics)).await?.0)
 }
 
 impl Verifier {
+    fn new(session: Session, scope: Scope, ranges: &[SourceRange]) -> Verifier {
+        let bar = progress::records(Some(ranges.iter().map(|range| range.end.abs_diff(range.start)).sum()));
+        Verifier { session, scope, bar }
+    }
+
     /// The number of equal records, and the first difference.
-    async fn partition(&self, mut range: SourceRange) -> Result<(u64, Option<String>), CliError> {
+    async fn partition(&self, mut range: SourceRange) -> Result<(u64, Option<Difference>), CliError> {
         let (mut comparison, mut from, mut attempts) = (Comparison::new(range.is_compacted), range.start, 0);
         loop {
             let result = self.compare(&range, from, &mut comparison).await;
             let key = match range.copied_end {
+                None if self.scope == Scope::DeletedKeys => comparison.kept_key(),
                 None => comparison.differing_key(),
                 // After a promotion, this cluster's own records replace values. They bring no deleted key back.
                 Some(end) if end == range.end => comparison.kept_key(),
@@ -112,7 +169,9 @@ impl Verifier {
             };
             let are_records_equal = matches!(result, Ok(None));
             if are_records_equal && key.is_none() {
-                return Ok((comparison.compared, self.last_copy(&range).await?));
+                // Records that the source has lost must not stop a promotion, which is how it gets them back.
+                let lost = if self.scope == Scope::All { self.last_copy(&range).await? } else { None };
+                return Ok((comparison.compared, lost.map(Difference::Records)));
             }
             attempts += 1;
             let ranges = source_ranges(&self.session, vec![range.topic.clone()]).await?.ranges;
@@ -121,7 +180,7 @@ impl Verifier {
                     (comparison, from, range) = (Comparison::new(now.is_compacted), now.start, now)
                 }
                 Some(now) if are_records_equal && now.end > range.end => (from, range) = (range.end, now),
-                _ => return Ok((comparison.compared, result?.or(key))),
+                _ => return Ok((comparison.compared, result?.map(Difference::Records).or(key.map(Difference::Key)))),
             }
         }
     }

@@ -11,8 +11,7 @@ use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status};
 use stream_mirror::peer::PeerRequest;
 use stream_mirror::status::Round;
-use stream_mirror::tombstones::may_keep_deleted_keys;
-use stream_mirror::{review, security, skip};
+use stream_mirror::{review, security, skip, tombstones};
 use stream_types::WallMillis;
 use stream_types::mirror::{FailureCause, MirrorState};
 
@@ -174,7 +173,10 @@ impl Mirrors {
         if matches!(transition, Transition::Promote { .. } | Transition::Force) {
             self.note_quiet_time(&image, request, &transitions);
             changed.warnings = promotion_warnings(&image, &changed.topics, transition == Transition::Force);
-            changed.warnings.extend(self.deleted_keys_warning(&image, &changed.topics));
+        }
+        if transition == Transition::Force {
+            let warning = tombstones::unverified_warning(&image, &self.context.static_config, &changed.topics);
+            changed.warnings.extend(warning);
         }
         if transition == Transition::Force && request.topics.is_none() {
             let progress = self.progress().await;
@@ -226,16 +228,6 @@ impl Mirrors {
             }
         }
         Ok(())
-    }
-
-    fn deleted_keys_warning(&self, image: &MetadataImage, topics: &[String]) -> Option<String> {
-        let mirrors = topics.iter().filter(|name| image.is_mirror(name)).filter_map(|name| image.topic(name));
-        let doubtful = mirrors.filter(|topic| may_keep_deleted_keys(image, &self.context.static_config, topic));
-        let all = review::list(doubtful.map(|topic| topic.name.to_string()))?;
-        Some(format!(
-            "the copy of {all} may have taken longer than delete.retention.ms, and kept a key that the source has \
-             deleted: 'hanzo-stream mirror verify' prints such a key"
-        ))
     }
 
     fn is_meant_by_all(&self, image: &MetadataImage, topic: &TopicImage, transition: &Transition) -> bool {
