@@ -25,6 +25,8 @@ messages! {
         @1 replica_state: ReplicaState, since 15;
         // Not in Apache Kafka: a follower only reports its syncs, and reads nothing.
         @10000 is_sync_report: bool, since 15, ignorable;
+        // Not in Apache Kafka: a mirror reads as a consumer, and asks for the tombstone horizons.
+        @10001 wants_tombstone_horizon: bool, since 12, ignorable;
     }
     ReplicaState {
         replica_id: i32 = -1;
@@ -84,7 +86,7 @@ messages! {
         @0 diverging_epoch: EpochEndOffset, since 12;
         @1 current_leader: LeaderIdAndEpoch, since 12;
         @2 snapshot_id: SnapshotId, since 12;
-        // Not in Apache Kafka, and sent to followers only.
+        // Not in Apache Kafka, and sent to followers only. A consumer can ask for the first.
         @10000 tombstone_horizon: i64, since 12, ignorable;
         @10001 append_times: Vec<AppendTime>, since 12, ignorable;
         @10002 requires_sync: bool, since 15, ignorable;

@@ -101,7 +101,7 @@ pub struct MirrorPartition {
 pub struct SourceObservation {
     /// Its high watermark.
     pub end: Offset,
-    /// Its highest leader epoch.
+    /// Its highest leader epoch. A checkpoint of a compacted partition's unfinished copy has the one that began it.
     pub leader_epoch: LeaderEpoch,
     /// Zero if it was never seen.
     pub seen_at: WallMillis,

@@ -74,6 +74,8 @@ pub struct PartitionMirror {
     copy_epoch: LeaderEpoch,
     /// The source's end when that copy began. Zero if another process began it.
     copy_end: Offset,
+    /// The source's tombstone horizon when that copy began. Zero if another process began it.
+    copy_horizon: Offset,
     /// Since when the source ends below this log.
     short_since: Option<Monotonic>,
     /// Since when the source returns nothing below this high watermark.
@@ -141,6 +143,7 @@ impl PartitionMirror {
             copy_began: observed.complete.is_none().then_some(stored.copy_began),
             copy_epoch: previous.map_or(observed.leader_epoch, |previous| previous.copy_epoch),
             copy_end: previous.map_or(Offset::ZERO, |previous| previous.copy_end),
+            copy_horizon: previous.map_or(Offset::ZERO, |previous| previous.copy_horizon),
             short_since: None,
             empty_since: None,
             schema_sample: None,

@@ -24,6 +24,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 pub struct Fetched {
     pub log_start: Offset,
     pub high_watermark: Offset,
+    /// The offset after the last tombstone or marker that this leader has removed. Zero if the source does not tell.
+    pub tombstone_horizon: Offset,
     /// The last batch may be cut off.
     pub records: Bytes,
     /// No earlier partition of the response has records, so no size limit has withheld any here.
@@ -56,6 +58,7 @@ impl PartitionMirror {
         if !self.overlaps_source() {
             (self.copy_began, self.copy_epoch) = (Some(request.sent_at), request.source_epoch);
             self.copy_end = fetched.high_watermark;
+            self.copy_horizon = fetched.tombstone_horizon;
         }
         (self.phase, self.error) = (Phase::Copy, None);
         self.source_start = self.source_start.max(fetched.log_start);
@@ -113,7 +116,9 @@ impl PartitionMirror {
                 batches.extend(end.filter(|end| *end > log_end).map(placeholder));
             }
         }
-        if last_gap_end(log_end, &batches).is_some_and(|gap_end| self.may_have_missed_tombstones(now.wall, gap_end)) {
+        if let Some(gap_end) = last_gap_end(log_end, &batches)
+            && self.may_have_missed_tombstones(now.wall, gap_end, fetched)
+        {
             return Err(self.ask_to_copy_again(fetched));
         }
         if position > log_end { self.after_missed_range(now.wall, batches).map(Some) } else { Ok(Some(batches)) }
@@ -163,15 +168,24 @@ impl PartitionMirror {
     }
 
     /// The source keeps a tombstone or a marker for `delete.retention.ms` after the records that it applies to.
-    fn may_have_missed_tombstones(&self, now: WallMillis, gap_end: Offset) -> bool {
+    fn may_have_missed_tombstones(&self, now: WallMillis, gap_end: Offset, fetched: &Fetched) -> bool {
         let Some(retention_ms) = self.tombstone_retention_ms.filter(|_| self.overlaps_source()) else { return false };
+        let is_below_horizon = self.log.log_end() < fetched.tombstone_horizon;
+
         match self.copy_began {
             // Replicas compact independently: this leader may have removed the tombstone of a value that the last one served.
             Some(_) if self.source_epoch > self.copy_epoch => true,
             // A tombstone that was written during the copy may delete a value that is here already.
             Some(began) if gap_end > self.copy_end => now.0 - began.0 > retention_ms,
+            // So may an older one that the source has removed since the copy began. The values of the tombstones below
+            // its horizon of that time were gone before the first record was copied.
+            Some(began) if is_below_horizon && fetched.tombstone_horizon > self.copy_horizon => {
+                now.0 - began.0 > retention_ms
+            }
             // Every compacted log has older gaps. Without more time for those, a large one could never be copied.
             Some(began) => now.0 - began.0 > retention_ms.max(self.stored.copy_window_ms).max(COPY_WINDOW_MILLIS_MIN),
+            // The time of the last complete copy can mislead: a former leader that is cut off reports no new records.
+            None if is_below_horizon => true,
             None => self.observed.complete.is_none_or(|(at, _)| now.0 - at.0 > retention_ms),
         }
     }

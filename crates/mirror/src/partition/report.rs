@@ -4,7 +4,7 @@ use stream_metadata::commands::mirror::{LeaderEvent, LeaderReport, NEEDS_NEW_COP
 use stream_metadata::image::SourceObservation;
 use stream_partition::MirrorAppend;
 use stream_types::mirror::{MirrorState, Promotion};
-use stream_types::{Offset, WallMillis, planted};
+use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 
 use super::PartitionMirror;
 use crate::batch::{abort_markers, placeholder};
@@ -91,9 +91,19 @@ impl PartitionMirror {
 
     fn report(&self, event: Option<LeaderEvent>) -> Step {
         let (topic_id, leader_epoch) = (self.log.topic_id(), self.leader_epoch);
-        // A restored source's epoch is recorded only together with the failure. A promotion then skips past it too.
-        let observed =
-            SourceObservation { leader_epoch: self.observed.leader_epoch.max(self.source_epoch), ..self.observed };
+        let observed = SourceObservation { leader_epoch: self.source_epoch_to_record(event.as_ref()), ..self.observed };
         Step::Report(LeaderReport { topic_id, partition: self.index, leader_epoch, observed, event })
+    }
+
+    fn source_epoch_to_record(&self, event: Option<&LeaderEvent>) -> LeaderEpoch {
+        // The next leader here takes the recorded epoch for the one that began an unfinished copy. A newer one would
+        // hide from it that the source's leader has changed, and it would accept the gap of a removed tombstone.
+        let is_unfinished = self.tombstone_retention_ms.is_some() && self.observed.complete.is_none();
+        if is_unfinished && matches!(event, None | Some(LeaderEvent::Missed { .. })) {
+            return self.copy_epoch;
+        }
+
+        // A restored source's epoch is recorded only together with the failure. A promotion then skips past it too.
+        self.observed.leader_epoch.max(self.source_epoch)
     }
 }

@@ -51,6 +51,7 @@ mod standby_divergence;
 mod standby_losses;
 mod standby_replicas;
 mod standby_switch;
+mod standby_tombstones;
 mod step_aside;
 mod tiering;
 mod transactions;

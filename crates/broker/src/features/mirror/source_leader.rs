@@ -118,6 +118,7 @@ impl SourceLeader {
             min_bytes: 1,
             max_bytes,
             topics: topics.collect(),
+            wants_tombstone_horizon: self.source.is_ours,
             ..Default::default()
         };
         let response = self.call(&request, if is_by_id { FETCH_BY_ID } else { FETCH_BY_NAME }).await?;
@@ -148,7 +149,9 @@ impl SourceLeader {
                     .unwrap_or_default();
             }
             let (log_start, high_watermark) = (Offset(data.log_start_offset), Offset(data.high_watermark));
-            let fetched = Fetched { log_start, high_watermark, records, is_first, own_last: it.own_last };
+            let tombstone_horizon = Offset(data.tombstone_horizon);
+            let fetched =
+                Fetched { log_start, high_watermark, tombstone_horizon, records, is_first, own_last: it.own_last };
             is_first &= fetched.records.is_empty();
             responses.push(it.response(data.error_code, || Response::Records(fetched)));
         }

@@ -13,6 +13,7 @@
 //! - v7: sessions (KIP-227); v9: leader epoch checks; v13: topics by id.
 //! - A follower reads to the end of the log, and its fetch offset is its log end. v12: if its log diverges, the response has the diverging
 //!   epoch (KIP-595). The same applies to a consumer that sends its last fetched epoch.
+//! - v12: a follower gets each partition's tombstone horizon, and so does a mirror that asks for it.
 //! - v15: a follower adds how far it has synced, and may send only that (`sync_report`).
 //! - A client above `consumer_byte_rate` gets an empty response with a throttle time (KIP-219).
 //! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
@@ -75,6 +76,8 @@ struct FetchPlan {
     reads_closest: bool,
     /// Whether a follower may serve it.
     allows_follower: bool,
+    /// Only to followers and mirrors: other clients get no tagged field that Apache Kafka lacks.
+    sends_tombstone_horizon: bool,
     bytes_max: usize,
     bytes_min: usize,
     wait: Duration,

@@ -45,6 +45,7 @@ impl FetchPlan {
         let bytes_min = usize::try_from(body.min_bytes).unwrap_or(0).min(bytes_max);
         let mut wait = Duration::from_millis(u64::try_from(body.max_wait_ms).unwrap_or(0));
         let bound = read_bound(follower_id, &body);
+        let sends_tombstone_horizon = follower_id.is_some() || body.wants_tombstone_horizon;
 
         let rack = body.rack_id.clone();
         let reads_closest = broker.config.cluster.reads_closest && (follower.is_some() || version >= CLOSEST_VERSION);
@@ -98,6 +99,7 @@ impl FetchPlan {
             bound,
             reads_closest,
             allows_follower,
+            sends_tombstone_horizon,
             bytes_max,
             bytes_min,
             wait,

@@ -150,8 +150,10 @@ impl FetchPlan {
             data.records = Some(to_records(slice, &mut pass.files));
         }
         data.aborted_transactions = aborted.map(|aborted| aborted.into_iter().map(to_wire).collect());
-        if let Some(follower) = self.follower {
+        if self.sends_tombstone_horizon {
             data.tombstone_horizon = reader.tombstone_horizon().get();
+        }
+        if let Some(follower) = self.follower {
             data.requires_sync = fetch.requires_sync(partition, follower);
         }
         Ok(())
