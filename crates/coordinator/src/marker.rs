@@ -1,7 +1,8 @@
 //! Transactional producers, and the markers that end their transactions.
 
+use bytes::Bytes;
 use stream_codec::batch::Marker;
-use stream_types::{ProducerEpoch, ProducerId};
+use stream_types::{ProducerEpoch, ProducerId, WallMillis};
 
 /// One incarnation of a transactional producer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -23,6 +24,9 @@ pub struct TxnMarker {
     pub coordinator_epoch: i32,
     /// Whether the marker's epoch is above that of its transaction (KIP-890). The log does not store this: `false` after a load.
     pub bumps_epoch: bool,
+    /// The time in the coordinator's prepare record. It becomes the marker's timestamp, by which a restore finds the
+    /// markers of one transaction. `None` if no coordinator has sent it, and after a load.
+    pub decided_at: Option<WallMillis>,
 }
 
 impl TxnProducer {
@@ -42,12 +46,18 @@ impl TxnMarker {
         Marker { producer_id: producer.id, producer_epoch: producer.epoch, is_commit, coordinator_epoch }
     }
 
+    /// The control batch.
+    pub(crate) fn to_batch(self, now: WallMillis) -> Bytes {
+        self.stored().to_batch(self.decided_at.unwrap_or(now))
+    }
+
     pub(crate) fn loaded(Marker { producer_id, producer_epoch, is_commit, coordinator_epoch }: Marker) -> TxnMarker {
         TxnMarker {
             producer: TxnProducer { id: producer_id, epoch: producer_epoch },
             is_commit,
             coordinator_epoch,
             bumps_epoch: false,
+            decided_at: None,
         }
     }
 }

@@ -230,7 +230,7 @@ impl<M: Machine> Shard<M> {
         let (batch, record_count) = match self.queue.front()?.0 {
             StepKind::Marker(marker) => {
                 self.queue.pop_front();
-                (marker.stored().to_batch(now.wall), 1)
+                (marker.to_batch(now.wall), 1)
             }
             kind => self.build_batch(now, kind),
         };

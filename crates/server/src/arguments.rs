@@ -227,8 +227,16 @@ pub(crate) struct RestoreCommand {
     #[arg(long, conflicts_with_all = ["in_place", "clone"])]
     pub(crate) force: bool,
 
+    /// Confirm what is rolled back because one broker's backup is far behind the others
+    #[arg(long, conflicts_with = "in_place")]
+    pub(crate) accept_rollback: bool,
+
+    /// Keep every stored commit, although transactions can then be partial and applications can skip input
+    #[arg(long, conflicts_with_all = ["in_place", "accept_rollback"])]
+    pub(crate) no_rollback: bool,
+
     /// For every start of a single node: do nothing if it has data or the object store is empty, and fail rather than lose anything
-    #[arg(long, conflicts_with_all = ["in_place", "clone", "force", "at", "skip_damaged"])]
+    #[arg(long, conflicts_with_all = ["in_place", "clone", "force", "at", "skip_damaged", "accept_rollback", "no_rollback"])]
     pub(crate) if_empty: bool,
 
     #[command(flatten)]

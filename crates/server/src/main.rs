@@ -11,7 +11,7 @@ use stream_cli::{BackupCommand, ListBackupsArguments};
 use stream_config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::ephemeral::EphemeralDir;
-use stream_server::offline::{self, Confirmation, MetadataSource, OfflineError, RestoreOptions};
+use stream_server::offline::{self, Confirmation, MetadataSource, OfflineError, RestoreOptions, RollbackPolicy};
 use stream_server::service::{Service, Writes, load_as_service};
 use stream_server::verify_archive::{self, VerifyArguments};
 use stream_server::{help, process};
@@ -55,14 +55,7 @@ fn main() -> ExitCode {
         Command::Store(StoreCommand::Check(arguments)) => check_store(arguments),
         Command::Archive(ArchiveCommand::Verify(arguments)) => verify_archive(&arguments),
         Command::Restore(RestoreCommand { in_place: true, node, .. }) => repair(node, offline::restore_in_place),
-        Command::Restore(RestoreCommand { skip_damaged, at, clone, force, if_empty, node, .. }) => {
-            repair(node, |config, dry_run| {
-                offline::restore_from_store(
-                    config,
-                    RestoreOptions { dry_run, skip_damaged, at, clone, force, if_empty },
-                )
-            })
-        }
+        Command::Restore(command) => restore(command),
         Command::RecoverQuorum(RecoverQuorumCommand { yes, node }) => repair(node, |config, dry_run| {
             let confirmation = match (dry_run, yes) {
                 (true, _) => Confirmation::DryRun,
@@ -114,6 +107,20 @@ fn list_backups(list: &ListBackupsArguments) -> ExitCode {
         offline::list_backups(config).map(|found| backups = Some(found))
     });
     backups.map_or(status, |backups| list.show(backups))
+}
+
+fn restore(command: RestoreCommand) -> ExitCode {
+    let RestoreCommand { skip_damaged, at, clone, force, if_empty, accept_rollback, no_rollback, node, .. } = command;
+    let rollback = match (accept_rollback, no_rollback) {
+        (true, _) => RollbackPolicy::Accepted,
+        (_, true) => RollbackPolicy::Declined,
+        _ => RollbackPolicy::Recent,
+    };
+
+    repair(node, |config, dry_run| {
+        let options = RestoreOptions { dry_run, skip_damaged, at, clone, force, if_empty, rollback };
+        offline::restore_from_store(config, options)
+    })
 }
 
 /// Runs an offline command with the node's configuration and `--dry-run`.

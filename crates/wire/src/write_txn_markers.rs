@@ -18,6 +18,8 @@ messages! {
         topics: Vec<WritableTxnMarkerTopic>;
         coordinator_epoch: i32;
         transaction_version: i8, since 2, ignorable;
+        // Not in Apache Kafka: the time in the coordinator's prepare record, or 0.
+        @10000 decided_at_ms: i64, since 2, ignorable;
     }
     WritableTxnMarkerTopic {
         name: Str;

@@ -6,15 +6,22 @@ use std::time::{Duration, Instant};
 use stream_client::{BackupRequest, RestoreReport, RestoreTopic};
 use stream_codec::batch::{Batch, BatchIter, check_checksum};
 use stream_disk::file::FileDisk;
-use stream_server::offline::{RestoreOptions, restore_from_store, restore_in_place};
+use stream_server::offline::{RestoreOptions, RollbackPolicy, restore_from_store, restore_in_place};
 use stream_types::WallMillis;
 
 use crate::{Cluster, Files, retry, values_of};
 
 /// The status rounds the lag to a tenth of a second.
 const LAG_ROUNDING: Duration = Duration::from_millis(50);
-const RESTORE: RestoreOptions =
-    RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force: false, if_empty: false };
+const RESTORE: RestoreOptions = RestoreOptions {
+    dry_run: false,
+    skip_damaged: false,
+    at: None,
+    clone: false,
+    force: false,
+    if_empty: false,
+    rollback: RollbackPolicy::Recent,
+};
 
 /// A real directory that is removed at the end. Create it before the clusters that use it.
 #[derive(Debug)]
@@ -153,7 +160,12 @@ impl Cluster {
         self.fill_disk(scratch, RestoreOptions { at, force, ..RESTORE }).await;
     }
 
-    pub(crate) async fn restore_and_start(&self, scratch: &Scratch, force: bool, at: Option<WallMillis>) {
+    /// `restore --accept-rollback`, and the start.
+    pub(crate) async fn start_from_any_backups(&self, scratch: &Scratch, at: Option<WallMillis>) {
+        self.restore_with(scratch, RestoreOptions { at, rollback: RollbackPolicy::Accepted, ..RESTORE }).await;
+    }
+
+    async fn restore_and_start(&self, scratch: &Scratch, force: bool, at: Option<WallMillis>) {
         self.restore_with(scratch, RestoreOptions { at, force, ..RESTORE }).await;
     }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stream_coordinator::{TxnMarker, TxnProducer};
 use stream_security::acl::Operation;
-use stream_types::{ErrorCode, PartitionIndex, TopicPartition, limits};
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition, WallMillis, limits};
 use stream_wire::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
@@ -124,6 +124,7 @@ fn to_marker(marker: &WritableTxnMarker) -> TxnMarker {
         is_commit: marker.transaction_result,
         coordinator_epoch: marker.coordinator_epoch,
         bumps_epoch: marker.transaction_version >= 2,
+        decided_at: (marker.decided_at_ms > 0).then_some(WallMillis(marker.decided_at_ms)),
     }
 }
 

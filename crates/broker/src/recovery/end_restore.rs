@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stream_log::{Log, LogError, OpenTransaction, TransactionFate};
 use stream_replication::Phase;
 use stream_store::tier::Manifests;
-use stream_store_logic::backup::{AppendTimes, BackupTimes, LastTransaction, Outcome};
+use stream_store_logic::backup::{AppendTimes, LastTransaction, Outcome};
 use stream_types::{Now, ProducerId, WallMillis};
 
 use super::{LossCause, advance, has_lost_disk, key_of, undeleted, write_held};
@@ -45,9 +45,8 @@ pub(super) async fn run(
         if reader.holes().iter().any(|hole| hole.is_tail) {
             return Ok(());
         }
-        let times = BackupTimes { log: *backed_up..=*backed_up, coordinator: None };
         let decide =
-            |open: &OpenTransaction| Outcome::of(open, &partition.id, last.get(&open.producer_id), Some(&times));
+            |open: &OpenTransaction| Outcome::of(open, &partition.id, last.get(&open.producer_id), Some(*backed_up));
         for (open, outcome) in end_open_transactions(log, &partition.id, now, tiered, decide)? {
             let ending = if outcome == Outcome::Commit { "committed" } else { "aborted" };
             tracing::info!(partition = %partition.id,

@@ -111,6 +111,7 @@ impl Client {
             topics: vec![WritableTxnMarkerTopic { name: topic.as_str().into(), partition_indexes: vec![*partition] }],
             coordinator_epoch: producer.coordinator_epoch.max(0),
             transaction_version: 0,
+            decided_at_ms: 0,
         };
         let request = &WriteTxnMarkersRequest { markers: vec![marker] };
         let write = |leader| async move {

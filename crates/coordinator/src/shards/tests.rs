@@ -233,8 +233,13 @@ fn transactional_records_and_markers_have_their_own_batches_and_load_as_they_wer
     bench.lead(0, 1, log(1, 0, 0));
     assert_eq!(bench.count(0), Ok(0));
     let (first, second) = (TxnProducer::new(7, 1), TxnProducer::new(8, 0));
-    let marker =
-        StepKind::Marker(TxnMarker { producer: first, is_commit: true, coordinator_epoch: 4, bumps_epoch: false });
+    let marker = StepKind::Marker(TxnMarker {
+        producer: first,
+        is_commit: true,
+        coordinator_epoch: 4,
+        bumps_epoch: false,
+        decided_at: None,
+    });
     let (first, second) = (StepKind::Transactional(first), StepKind::Transactional(second));
     for (kind, count) in [(StepKind::Plain, 1), (first, 1), (second, 1), (marker, 0), (StepKind::Plain, 1)] {
         bench.shards.handle(bench.now, 0, Write::Step(Step { kind, ..records(count) }), ());

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_types::{ErrorCode, LeaderEpoch, Now, TopicPartition};
+use stream_types::{ErrorCode, LeaderEpoch, Now, TopicPartition, WallMillis};
 
 use super::{TimerKey, Transaction, Transactions, TxnState, TxnStep};
 use crate::{TxnMarker, TxnProducer};
@@ -25,6 +25,7 @@ pub struct WriteMarkers {
     producer: TxnProducer,
     is_commit: bool,
     bumps_epoch: bool,
+    decided_at: WallMillis,
 }
 
 /// The response to a [`WriteMarkers`].
@@ -46,8 +47,9 @@ pub(super) struct Completion {
 impl WriteMarkers {
     /// The marker to write.
     pub fn marker(&self, coordinator_epoch: LeaderEpoch) -> TxnMarker {
-        let WriteMarkers { producer, is_commit, bumps_epoch, .. } = *self;
-        TxnMarker { producer, is_commit, coordinator_epoch: coordinator_epoch.get(), bumps_epoch }
+        let WriteMarkers { producer, is_commit, bumps_epoch, decided_at, .. } = *self;
+        let coordinator_epoch = coordinator_epoch.get();
+        TxnMarker { producer, is_commit, coordinator_epoch, bumps_epoch, decided_at: Some(decided_at) }
     }
 }
 
@@ -101,6 +103,7 @@ impl Completion {
             producer: prepared.producer,
             is_commit: prepared.state == TxnState::PrepareCommit,
             bumps_epoch: prepared.bumps_epoch,
+            decided_at: prepared.updated,
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::files::name;
 use crate::files::offset_file;
 use crate::files::staged_files::StagedFiles;
 use crate::log::{Active, Log};
-use crate::producer::{LOG_BYTES_MAX_DEFAULT, Producers, Snapshot};
+use crate::producer::{ActiveProducer, LOG_BYTES_MAX_DEFAULT, Producers, Snapshot};
 use crate::read::reader::{LogReader, Mark, Place};
 use crate::segment::Segment;
 
@@ -35,6 +35,16 @@ impl LogState {
     /// Whether [`Log::reset_tiered`] would accept the state for the log in `dir`.
     pub fn validate(&self, dir: &Path, log_start: Offset) -> Result<(), LogError> {
         self.check(dir, log_start).map(drop)
+    }
+
+    /// The producers that have had a transaction. None if the state is damaged, which [`LogState::validate`] reports.
+    pub fn transactional_producers(&self) -> Vec<ActiveProducer> {
+        let Ok(snapshot) = Snapshot::parse(&self.snapshot(), Path::new(""), LOG_BYTES_MAX_DEFAULT) else {
+            return Vec::new();
+        };
+        let is_transactional =
+            |one: &ActiveProducer| one.coordinator_epoch >= 0 || one.current_transaction_first_offset.is_some();
+        snapshot.producers.active().filter(is_transactional).collect()
     }
 
     fn snapshot(&self) -> Bytes {

@@ -44,7 +44,7 @@ pub(super) fn lower(
 }
 
 /// The commit or its tombstone, if the record is one.
-fn offset_commit(key: Bytes, value: Option<Bytes>) -> Option<(OffsetCommitKey, Option<OffsetCommitValue>)> {
+pub(super) fn offset_commit(key: Bytes, value: Option<Bytes>) -> Option<(OffsetCommitKey, Option<OffsetCommitValue>)> {
     match GroupRecord::decode(key, value).ok()? {
         GroupRecord::OffsetCommit(key, value) => Some((key, value.map(|value| *value))),
         GroupRecord::LegacyOffsetCommit(key, value) => {

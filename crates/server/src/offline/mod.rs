@@ -22,7 +22,7 @@ mod stopped_node;
 pub(crate) use check_store::NO_STORE;
 pub use check_store::check_store;
 pub use error::OfflineError;
-pub use from_store::{RestoreOptions, list_backups, restore_from_store};
+pub use from_store::{RestoreOptions, RollbackPolicy, list_backups, restore_from_store};
 pub use recover_metadata::{MetadataSource, recover_metadata};
 pub use recover_quorum::{Confirmation, recover_quorum};
 pub use repair_log::repair_log;

@@ -34,6 +34,7 @@ mod undo;
 mod verify;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use stream_types::{NodeId, WallMillis};
@@ -46,13 +47,16 @@ pub use keys::{BackupId, Key, KeySet, MANIFESTS, Writer};
 pub use manifest::{
     AppendTimes, Blob, Entry, FormatError, Latest, Manifest, PartitionId, Piece, decode, decompress_image, encode,
 };
-pub use plan::{BackupTimes, Comparison, LastTransaction, Outcome, RestorePlan};
+pub use plan::{Comparison, LastTransaction, Outcome, RestorePlan};
 pub use restored::Restored;
 pub use select::{Selection, select};
 pub use tail::{Coverage, Tail, TailUpload};
 pub use tail_object::{ChainWindow, Heartbeat, SEAL, TailObject, TailRange, TailStart};
 pub use undo::{PendingUndo, TopicState, Undo, UndoCause, UndoPartition};
 pub use verify::{LogDamage, raise_epochs};
+
+/// How far the brokers' clocks may differ for a restore to combine their backups correctly.
+pub const CLOCK_MARGIN: Duration = Duration::from_millis(500);
 
 /// Sizes and periods.
 #[derive(Clone, Copy, Debug)]

@@ -2,8 +2,6 @@
 //!
 //! `restore`, `topics restore` and a broker that has lost records all decide by this.
 
-use std::ops::RangeInclusive;
-
 use serde::{Deserialize, Serialize};
 use stream_log::{EpochStart, OpenTransaction};
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TieredRange, TopicPartition, WallMillis};
@@ -167,37 +165,21 @@ pub struct LastTransaction {
     pub partitions: Option<Vec<TopicPartition>>,
 }
 
-/// The ages of a log's backup and of a coordinator's state, where those are not one backup.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct BackupTimes {
-    /// The log was as in its backup during this time.
-    pub log: RangeInclusive<WallMillis>,
-    /// The coordinator's state was current until then. `None` for a running coordinator.
-    pub coordinator: Option<WallMillis>,
-}
-
-impl BackupTimes {
-    /// Whether the log's backup is from the time of the transaction that `started` then, and is the coordinator's last.
-    fn is_during(&self, started: WallMillis) -> bool {
-        // A transaction begins after the markers of the one before it, so a backup from after its start has those. One
-        // from after the coordinator's may have the next transaction.
-        started <= *self.log.end() && self.coordinator.is_none_or(|coordinator| *self.log.start() <= coordinator)
-    }
-}
-
 impl Outcome {
     /// For a transaction that is `open` at the end of a restored log. It shares the outcome of the producer's `last`
-    /// one only if it is provably the same: anything else is aborted. `times` is `None` if `last` is from the same
-    /// backup.
+    /// one only if it is provably the same: anything else is aborted. `backed_up` is the time of the log's backup, or
+    /// `None` if `last` is from the same cut.
     pub fn of(
         open: &OpenTransaction,
         name: &TopicPartition,
         last: Option<&LastTransaction>,
-        times: Option<&BackupTimes>,
+        backed_up: Option<WallMillis>,
     ) -> Outcome {
         let is_same = |last: &&LastTransaction| {
             let bump = i32::from(last.bumps_epoch && last.outcome != Outcome::Open);
-            let is_only_one = last.bumps_epoch || times.is_none_or(|times| times.is_during(last.started));
+
+            // A transaction begins after the markers of the one before it, so a backup from after its start has those.
+            let is_only_one = last.bumps_epoch || backed_up.is_none_or(|time| last.started <= time);
             last.producer_id == open.producer_id
                 && i32::from(last.producer_epoch.get()) - bump == i32::from(open.producer_epoch.get())
                 && last.partitions.as_ref().is_none_or(|partitions| partitions.contains(name))
@@ -218,7 +200,7 @@ mod tests {
     fn a_coordinator_decides_only_the_same_transaction() {
         use Outcome::{Abort, Commit, Open};
         let name = |index| TopicPartition::new("t", PartitionIndex(index));
-        // The coordinator is at epoch 5, began at time 100 in partition 0, and was backed up at time 200.
+        // The coordinator is at epoch 5, and began at time 100 in partition 0.
         for (outcome, bumps_epoch, epoch, index, backed_up, expected) in [
             (Commit, true, 4, 0, 99, Commit),
             (Commit, true, 5, 0, 100, Abort),
@@ -227,7 +209,6 @@ mod tests {
             (Commit, false, 5, 0, 100, Commit),
             (Commit, false, 5, 0, 99, Abort),
             (Commit, false, 5, 0, 200, Commit),
-            (Commit, false, 5, 0, 201, Abort),
             (Commit, true, 4, 0, 201, Commit),
             (Commit, false, 6, 0, 100, Abort),
             (Open, true, 5, 0, 99, Open),
@@ -241,9 +222,7 @@ mod tests {
             let producer_epoch = ProducerEpoch(epoch);
             let first_offset = Offset::ZERO;
             let open = OpenTransaction { producer_id, producer_epoch, coordinator_epoch: 0, first_offset, started };
-            let log = WallMillis(backed_up)..=WallMillis(backed_up);
-            let times = BackupTimes { log, coordinator: Some(WallMillis(200)) };
-            let decided = Outcome::of(&open, &name(index), Some(&last), Some(&times));
+            let decided = Outcome::of(&open, &name(index), Some(&last), Some(WallMillis(backed_up)));
             assert_eq!(decided, expected, "{last:?} for epoch {epoch} in partition {index}, backed up at {backed_up}");
         }
     }

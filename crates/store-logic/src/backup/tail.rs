@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_types::{LeaderEpoch, Offset};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::Limits;
 use super::cut::{Chunk, Cut, LogCut, State, TailCut};
@@ -48,6 +48,8 @@ pub struct Tail {
     is_anchored: bool,
     /// The newest object is not the last of a round, so a last one is due even if it is empty.
     has_uncounted: bool,
+    /// The time of the last round that covered every partition.
+    complete_at: Option<WallMillis>,
     /// The metadata that a restore would have.
     image: Option<Bytes>,
     positions: BTreeMap<PartitionId, Position>,
@@ -120,6 +122,7 @@ impl Tail {
             checkpoint: None,
             is_anchored: false,
             has_uncounted: false,
+            complete_at: None,
             image: None,
             positions: BTreeMap::new(),
             checkpoint_positions: BTreeMap::new(),
@@ -328,7 +331,11 @@ impl Tail {
         self.positions.retain(|id, position| held.contains(id) || position.since_cut > number);
         self.awaited.retain(|id| held.contains(id));
 
-        if is_complete { Coverage::Complete } else { Coverage::Incomplete { is_checkpoint_due } }
+        if !is_complete {
+            return Coverage::Incomplete { is_checkpoint_due };
+        }
+        self.complete_at = Some(cut.time);
+        Coverage::Complete
     }
 
     /// Has the next round write an object even if nothing has changed, as a sign of life.
@@ -407,7 +414,7 @@ impl Tail {
         let is_omitted = |state: &State, id| match state {
             State::Led(log) => !self.positions.get(id).is_some_and(|position| position.has_reached(log)),
             State::Unavailable => true,
-            State::Other(_) => false,
+            State::Other(_) => self.positions.contains_key(id),
         };
         let mut omitted = Vec::new();
         for partition in partitions {
@@ -425,6 +432,7 @@ impl Tail {
             image,
             sections,
             omitted,
+            follows_at: self.complete_at,
         };
         let key = Key::Data(self.writer, self.chain, self.next);
 

@@ -99,8 +99,12 @@ pub struct TailObject {
     /// If the metadata has changed.
     pub image: Option<Blob>,
     pub(super) sections: Vec<Section>,
-    /// The broker's partitions that have not reached the cut.
-    pub(super) omitted: Vec<PartitionId>,
+    /// The broker's partitions that have not reached the cut, and those that it has just stopped leading.
+    pub omitted: Vec<PartitionId>,
+    /// The earlier objects had every committed record at this time. An idle broker writes none, so it can be much later
+    /// than theirs. Release 0.9.0 does not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows_at: Option<WallMillis>,
 }
 
 /// What has changed in one log.
@@ -235,15 +239,21 @@ impl Manifest {
                 }
             };
             let entry = &mut self.partitions[index];
-            // A partition that catches up stays as old as it was, until it reaches a cut.
-            let is_current = entry.apply(section, unreadable) && !omitted.contains(&section.id);
-            entry.as_of = if is_current { None } else { entry.as_of.or(Some(before)) };
-        }
-        for id in &last.omitted {
-            if let Ok(index) = self.partitions.binary_search_by_key(id, |entry| entry.id) {
-                self.partitions[index].as_of.get_or_insert(before);
+            if !entry.apply(section, unreadable) {
+                entry.as_of.get_or_insert(before);
+            } else if !omitted.contains(&section.id) {
+                entry.as_of = None;
             }
         }
+
+        // A partition that catches up stays as old as it was, until it reaches a cut.
+        let complete_at = before.max(last.follows_at.unwrap_or(before));
+        for id in &last.omitted {
+            if let Ok(index) = self.partitions.binary_search_by_key(id, |entry| entry.id) {
+                self.partitions[index].as_of.get_or_insert(complete_at);
+            }
+        }
+
         // A round that was under way at the checkpoint's cut is older than the checkpoint.
         let is_newer = (last.metadata_offset, last.time) >= (self.metadata_offset, self.time);
         if is_newer {

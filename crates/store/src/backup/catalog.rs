@@ -63,6 +63,14 @@ pub struct Moment {
     pub brokers: BTreeSet<NodeId>,
 }
 
+impl PointInTime {
+    /// The same backup checkpoints, with their tails up to a later time.
+    #[must_use]
+    pub fn with_tails_until(&self, at: WallMillis) -> PointInTime {
+        PointInTime { at, ..self.clone() }
+    }
+}
+
 impl Catalog {
     /// Holds one manifest for each concurrent request.
     pub async fn read(store: &Store) -> Result<Catalog, StoreError> {

@@ -42,6 +42,16 @@ pub struct Found {
     pub tail_damage: Option<StoreError>,
     /// The first round of its tail after the point in time.
     next_round: Option<WallMillis>,
+    /// Later than `time`, if that round shows that the broker was idle in between.
+    complete_at: WallMillis,
+    omitted_since: BTreeMap<PartitionId, WallMillis>,
+}
+
+impl Found {
+    /// Up to this time, the backup has all that this broker has committed in the partition.
+    pub fn complete_until(&self, id: PartitionId) -> WallMillis {
+        self.omitted_since.get(&id).copied().unwrap_or(self.complete_at)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -189,8 +199,14 @@ impl History {
 
                     manifest.partitions.retain(|entry| !entry.is_placeholder());
                     let time = time.max(replayed.complete_at.unwrap_or(time));
-                    self.current =
-                        Some(Found { manifest, time, tail_damage: replayed.damage, next_round: replayed.next });
+                    self.current = Some(Found {
+                        manifest,
+                        time,
+                        tail_damage: replayed.damage,
+                        next_round: replayed.next,
+                        complete_at: time.max(replayed.idle_until.unwrap_or(time)),
+                        omitted_since: replayed.omitted_since,
+                    });
                     break;
                 }
                 // Only damage leads to an older backup. An outage of the store must not cost records.

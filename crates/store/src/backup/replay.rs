@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_store_logic::backup::{
-    Blob, ChainWindow, Heartbeat, Key, Manifest, Piece, SEAL, TailObject, TailRange, TailStart, Writer,
+    Blob, ChainWindow, Heartbeat, Key, Manifest, PartitionId, Piece, SEAL, TailObject, TailRange, TailStart, Writer,
 };
 use stream_types::WallMillis;
 
@@ -55,6 +55,19 @@ pub(super) struct Replayed {
     pub(super) damage: Option<StoreError>,
     /// The time of the first round that was too late.
     pub(super) next: Option<WallMillis>,
+    /// The broker had committed nothing more at this time either, by that round.
+    pub(super) idle_until: Option<WallMillis>,
+    /// The partitions that the last round has omitted, each with the time when the broker last had no such gap in it.
+    pub(super) omitted_since: BTreeMap<PartitionId, WallMillis>,
+}
+
+impl Replayed {
+    /// `last` ends a round, and `before` is the time of the round before.
+    fn note_omitted(&mut self, last: &TailObject, before: WallMillis) {
+        let complete_at = before.max(last.follows_at.unwrap_or(before));
+        let since = |id: &PartitionId| (*id, self.omitted_since.get(id).copied().unwrap_or(complete_at));
+        self.omitted_since = last.omitted.iter().map(since).collect();
+    }
 }
 
 /// The headers of a chain's objects.
@@ -178,11 +191,15 @@ impl TailCache {
                         replayed.complete_at.is_some_and(|last| object.time.0 < last.0.saturating_sub(CLOCK_STEP_MS));
                     if at.is_some_and(|at| object.time > at || is_corrected) {
                         let next = if is_corrected { None } else { Some(object.time) };
-                        return Ok(Replayed { next, ..replayed });
+                        let idle_until = next.and(object.follows_at).min(at);
+                        return Ok(Replayed { next, idle_until, ..replayed });
                     }
 
                     // A round is applied only with its last object, so that all partitions are from one cut.
                     let is_last = object.is_last;
+                    if is_last {
+                        replayed.note_omitted(&object, manifest.time);
+                    }
                     round.push(object);
                     if is_last {
                         manifest.replay_across(&std::mem::take(&mut round), unreadable);

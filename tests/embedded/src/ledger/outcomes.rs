@@ -55,6 +55,7 @@ const SEEN: &[&str] = &[
     "start with a failed disk",
     "tiered",
     "timed-out transaction",
+    "uneven backups",
     "unstable offset",
 ];
 

@@ -5,7 +5,6 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use stream_codec::batch::Marker;
 use stream_coordinator::TxnMarker;
 use stream_log::CheckedBatch;
 use stream_metadata::features::are_transactions_enabled;
@@ -66,7 +65,8 @@ impl Transactions {
         if !are_transactions_enabled(&image) {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        let TxnMarker { producer, is_commit, coordinator_epoch, bumps_epoch } = marker;
+
+        let TxnMarker { producer, bumps_epoch, decided_at, .. } = marker;
         if producer.id.get() < 0 || producer.epoch.get() < 0 {
             return Err(ErrorCode::InvalidProducerEpoch);
         }
@@ -77,9 +77,10 @@ impl Transactions {
         if self.has_only_broker_records(&partition) || partition.is_mirror() {
             return Ok(None);
         }
-        let marker = Marker { producer_id: producer.id, producer_epoch: producer.epoch, is_commit, coordinator_epoch };
+
+        let timestamp = decided_at.unwrap_or_else(|| self.context.clock.wall());
         let committed =
-            internal_topics::submit(&partition, CheckedBatch::marker(marker, bumps_epoch, self.context.clock.wall()));
+            internal_topics::submit(&partition, CheckedBatch::marker(marker.stored(), bumps_epoch, timestamp));
         Ok(Some(Box::pin(async move { committed.await.err().unwrap_or(ErrorCode::None) })))
     }
 

@@ -19,6 +19,7 @@ impl Transactions {
             is_commit: false,
             coordinator_epoch: hanging.coordinator_epoch.max(0),
             bumps_epoch: true,
+            decided_at: None,
         };
         let is_aborted = self.append_marker(partition, marker).await == ErrorCode::None;
         if is_aborted {

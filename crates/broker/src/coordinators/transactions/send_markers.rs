@@ -97,6 +97,7 @@ async fn write_remote(
             topics: topics.collect(),
             coordinator_epoch: marker.coordinator_epoch,
             transaction_version: if marker.bumps_epoch { 2 } else { 1 },
+            decided_at_ms: marker.decided_at.map_or(0, |time| time.0),
         }],
     };
     let call = KafkaRequest { request, version: WRITE_TXN_MARKERS_VERSION };

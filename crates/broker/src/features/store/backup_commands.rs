@@ -10,6 +10,7 @@ use stream_metadata::commands::ClaimStore;
 use stream_metadata::config_def::StaticConfig;
 use stream_store::backup::{Catalog, read_manifest};
 use stream_store::{Store, StoreError, backoff};
+use stream_store_logic::backup::CLOCK_MARGIN;
 use stream_types::Monotonic;
 use tokio::time::{sleep, timeout};
 
@@ -70,6 +71,12 @@ impl StoreState {
 
     pub(crate) async fn back_up_now(&self) -> Result<Value, String> {
         self.check_backups().await?;
+
+        // A restore of several backups does not trust their last moments, so those must be after the request.
+        if self.context.image().brokers().count() > 1 {
+            sleep(CLOCK_MARGIN + Duration::from_millis(1)).await;
+        }
+
         let mut failures = 0;
         loop {
             match self.backups.request().await {

@@ -292,6 +292,7 @@ impl Script {
                 is_commit: words.plain[2] == "commit",
                 coordinator_epoch: i32::try_from(words.number("coordinator").unwrap_or(0)).unwrap(),
                 bumps_epoch: words.text("v") == Some("2"),
+                decided_at: None,
             }),
             "fetch" => {
                 let mut topics: Vec<FetchTopic> = Vec::new();

@@ -14,6 +14,7 @@ use stream_store_logic::tier::{ManifestLoader, PartitionKey, StoredObjects, topi
 use stream_types::{LeaderEpoch, Offset, TieredRange, TopicPartition, Uuid};
 
 use super::plan::Plan;
+use super::rollback::RollbackPolicy;
 use crate::offline::error::OfflineError;
 
 /// No broker deletes from this directory.
@@ -28,22 +29,26 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
         }
         listing => listing?,
     };
+
     // The last moments are not worth partial transactions.
     let tiered_at = listing.iter().map(|object| object.modified.0).max().unwrap_or(0);
     let is_current =
         plan.backups.iter().all(|(_, time)| i128::from(tiered_at - time.0) <= usual_lag.as_millis() as i128);
     let keeps_cut = is_current && plan.has_transactions();
+
     let mut directories = BTreeMap::<String, BTreeSet<String>>::new();
     for object in listing {
         let directory = object.key.rsplit_once('/').map_or("", |(directory, _)| directory);
         directories.entry(directory.to_owned()).or_default().insert(object.key);
     }
+
     for partition in &mut plan.partitions {
         let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
         let stored = StoredObjects { partition: key, keys: directories.remove(&key.directory()).unwrap_or_default() };
         let Some(stored_end) = stored.end(plan.naming_generation).filter(|end| *end > partition.records.end) else {
             continue;
         };
+
         if !keeps_cut
             && plan.image.is_tiered(&partition.name.topic)
             && let Some(since) = leader_epoch(&plan.image, key)
@@ -51,17 +56,25 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
                 newest_manifest(store, &plan.image, &stored, plan.naming_generation, since).await?
             && range.end > partition.records.end
         {
-            plan.later.push(format!("{} offsets {} to {}", partition.name, partition.records.end, range.end.plus(-1)));
-            set_remote_segments(&mut plan.image, key.topic_id, key.partition, &range)?;
-            partition.records.skip_tiered(range);
-            partition.remote = Some(state);
+            // The other partitions of those transactions are not in the backup, and the segments cannot be rewritten.
+            let has_transactions = !state.transactional_producers().is_empty() || !partition.changes.is_empty();
+            if has_transactions && plan.policy != RollbackPolicy::Declined {
+                plan.tiered_transactions.extend((!is_current).then(|| partition.name.clone()));
+            } else {
+                let last = range.end.plus(-1);
+                plan.later.push(format!("{} offsets {} to {last}", partition.name, partition.records.end));
+                set_remote_segments(&mut plan.image, key.topic_id, key.partition, &range)?;
+                partition.continue_after(range, state);
+            }
         }
+
         if stored_end > partition.records.end {
             let (name, last) = (&partition.name, stored_end.plus(-1));
             plan.unused.push(format!("{name} offsets {} to {last} in {}/", partition.records.end, key.directory()));
             plan.unused_logs.extend(stored.logs_after(plan.naming_generation, partition.records.end));
         }
     }
+
     let deleted: BTreeSet<Uuid> = plan.image.deleted_tiered_topics().collect();
     let unknown: BTreeSet<Uuid> =
         directories.keys().filter_map(|directory| directory.split('/').nth(1)?.parse().ok()).collect();

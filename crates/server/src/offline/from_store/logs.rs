@@ -1,10 +1,9 @@
 //! Writes the logs of a restore, and ends the transactions that are open in them.
 //!
 //! The coordinator would end those that it knows. But in a cluster its backup may be older or newer than a partition's,
-//! and a transaction that it does not know would stay open for ever.
+//! and a transaction that it does not know would stay open for ever. The plan has the outcomes for that case.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,19 +15,20 @@ use stream_client::clock;
 use stream_codec::batch::BatchBuilder;
 use stream_codec::stored::transaction::TransactionLogValue;
 use stream_config::ServerConfig;
-use stream_coordinator::transaction::TxnState;
 use stream_disk::Disk;
 use stream_log::offset_checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
 use stream_store::Store;
+use stream_store::backup::StoredPiece;
 use stream_store::tier::Manifests;
-use stream_store_logic::backup::{BackupTimes, LastTransaction, Outcome};
+use stream_store_logic::backup::{LastTransaction, Outcome};
 use stream_store_logic::tier::PartitionKey;
-use stream_types::{Now, PartitionIndex, ProducerEpoch, ProducerId, TopicPartition, Uuid, WallMillis};
+use stream_types::{Now, Offset, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMillis};
 
 use super::downloads::Downloads;
 use super::plan::{PartitionPlan, Plan};
+use super::rollback::{Decision, SegmentReader};
 use crate::offline::error::OfflineError;
 use crate::offline::fence_producers::newest_states;
 use crate::offline::stopped_node::print_line;
@@ -45,8 +45,8 @@ pub(super) struct Ended {
 
 #[derive(Debug, Default)]
 struct Transactions {
-    /// Those that the coordinator had decided to commit, each with the time of its coordinator's backup.
-    prepared: BTreeMap<ProducerId, (LastTransaction, RangeInclusive<WallMillis>)>,
+    /// Those that the coordinator had decided to commit, if the backup is one consistent cut.
+    prepared: BTreeMap<ProducerId, LastTransaction>,
     /// The producers that got markers, and whether these commit.
     ended: BTreeSet<(ProducerId, bool)>,
 }
@@ -90,11 +90,11 @@ pub(super) fn write_all(
 
         let outcomes = tiered_outcomes(store, plan, partition, &log)?;
         transactions.end_open(&mut log, partition, &outcomes, now)?;
-        if is_state(&partition.name) {
-            transactions.note_prepared(partition, newest_states(&**disk, &log)?.into_values());
+        if is_state(&partition.name) && plan.horizon.is_none() {
+            transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
         }
 
-        written.load = (written.load.0 + partition.records.piece_bytes(), written.load.1 + 1);
+        written.load = (written.load.0 + partition.local_bytes(), written.load.1 + 1);
         written.starts.insert(partition.name.clone(), partition.records.log_start.max(log.reader().log_start()));
         written.ends.insert(partition.name.clone(), log.close()?);
         directories.insert((partition.id.topic_id, partition.id.index), dir.id);
@@ -143,16 +143,16 @@ fn create(
 ) -> Result<Log, OfflineError> {
     let disk = Arc::clone(disk);
     let topic_id = partition.id.topic_id;
-    Ok(match (&partition.remote, partition.records.pieces.first()) {
-        (Some(state), _) => {
-            Log::create_tiered(disk, dir, topic_id, config, partition.records.log_start, state, now.wall)?
-        }
-        (None, Some((_, first))) => Log::create_at(disk, dir, topic_id, config, first.from, now.wall)?,
-        (None, None) => Log::create_at(disk, dir, topic_id, config, partition.log_end(), now.wall)?,
-    })
+    if let Some(state) = &partition.remote {
+        return Ok(Log::create_tiered(disk, dir, topic_id, config, partition.records.log_start, state, now.wall)?);
+    }
+
+    let first_piece = partition.records.pieces.first().map(|(_, piece)| piece.from);
+    let start = partition.segments_start.or(first_piece).unwrap_or(partition.log_end());
+    Ok(Log::create_at(disk, dir, topic_id, config, start, now.wall)?)
 }
 
-/// Appends the pieces, and then an empty batch if the log is to continue at a higher offset.
+/// Appends the segments and the pieces, and then an empty batch if the log is to continue at a higher offset.
 fn fill(
     store: &Store,
     downloads: &mut Downloads,
@@ -162,31 +162,18 @@ fn fill(
     now: Now,
 ) -> Result<(), OfflineError> {
     let reader = log.reader();
-    let name = &partition.name;
     let mut can_continue = true;
+
+    let mut segments = SegmentReader::new(store, partition.id, &partition.segments);
+    while let Some((stored, end)) = store.block_on(segments.next())? {
+        can_continue = can_continue && append_changed(log, partition, stored, end, now)?;
+    }
+
     for (_, piece) in &partition.records.pieces {
         // Taken even if it is not appended: all partitions share one ordered queue of downloads.
         let stored = store.block_on(downloads.take())?;
         let stored = if skips_damaged { stored } else { stored.complete()? };
-        if !can_continue {
-            continue;
-        }
-
-        let mut aborted = Vec::new();
-        can_continue = append_piece(log, name, &stored, piece.end, now, &mut aborted)?;
-        for OpenTransaction { producer_id, first_offset, .. } in aborted {
-            print_line(&format!(
-                "warning: in {name}, the transaction of producer {producer_id} from offset {first_offset} may have \
-                 lost its marker, and is aborted although it may have been committed"
-            ));
-        }
-        if !can_continue {
-            print_line(&format!(
-                "warning: {name} lacks all its records from offset {}, because the damage may have taken the marker of \
-                 a transaction",
-                reader.log_end()
-            ));
-        }
+        can_continue = can_continue && append_changed(log, partition, stored, piece.end, now)?;
     }
 
     if reader.log_end() < partition.log_end() {
@@ -196,18 +183,56 @@ fn fill(
     Ok(())
 }
 
+/// Appends the batches below `end`, with the partition's changes. `false` if the log has to end within them.
+fn append_changed(
+    log: &mut Log,
+    partition: &PartitionPlan,
+    stored: StoredPiece,
+    end: Offset,
+    now: Now,
+) -> Result<bool, OfflineError> {
+    let name = &partition.name;
+    let bytes = partition.changes.apply(&stored.bytes).map_err(OfflineError::write)?;
+    let mut aborted = Vec::new();
+    let can_continue = append_piece(log, name, &StoredPiece { bytes, ..stored }, end, now, &mut aborted)?;
+
+    for OpenTransaction { producer_id, first_offset, .. } in aborted {
+        print_line(&format!(
+            "warning: in {name}, the transaction of producer {producer_id} from offset {first_offset} may have lost its \
+             marker, and is aborted although it may have been committed"
+        ));
+    }
+    if !can_continue {
+        print_line(&format!(
+            "warning: {name} lacks all its records from offset {}, because the damage may have taken the marker of a \
+             transaction",
+            log.reader().log_end()
+        ));
+    }
+    Ok(can_continue)
+}
+
 impl Transactions {
-    fn note_prepared(&mut self, partition: &PartitionPlan, states: impl Iterator<Item = TransactionLogValue>) {
-        for state in states.filter(|state| state.transaction_status == TxnState::PrepareCommit as i8) {
-            self.prepared.insert(ProducerId(state.producer_id), (prepared_commit(&state), partition.backed_up.clone()));
+    fn note_prepared(&mut self, states: impl Iterator<Item = TransactionLogValue>) {
+        for state in states {
+            let Some(decision) = Decision::of(&state).filter(|decision| decision.is_commit) else { continue };
+            let last = LastTransaction {
+                producer_id: decision.producer_id,
+                producer_epoch: decision.producer_epoch,
+                bumps_epoch: decision.bumps_epoch,
+                outcome: Outcome::Commit,
+                started: WallMillis(state.transaction_start_timestamp_ms),
+                partitions: Some(decision.partitions),
+            };
+            self.prepared.insert(last.producer_id, last);
         }
     }
 
-    /// In a backup of another time than the coordinator's, the open transaction may be an earlier or a later one.
     fn outcome(&self, partition: &PartitionPlan, open: &OpenTransaction) -> Outcome {
-        let Some((last, coordinator)) = self.prepared.get(&open.producer_id) else { return Outcome::Abort };
-        let times = BackupTimes { log: partition.backed_up.clone(), coordinator: Some(*coordinator.end()) };
-        Outcome::of(open, &partition.name, Some(last), (*coordinator != partition.backed_up).then_some(&times))
+        if partition.changes.committed.contains(&open.producer_id) {
+            return Outcome::Commit;
+        }
+        Outcome::of(open, &partition.name, self.prepared.get(&open.producer_id), None)
     }
 
     fn end_open(
@@ -220,20 +245,5 @@ impl Transactions {
         let ended = end_open_transactions(log, &partition.name, now, tiered, |open| self.outcome(partition, open))?;
         self.ended.extend(ended.iter().map(|(open, outcome)| (open.producer_id, *outcome == Outcome::Commit)));
         Ok(())
-    }
-}
-
-/// The transaction whose commit the backup of its coordinator has prepared.
-fn prepared_commit(state: &TransactionLogValue) -> LastTransaction {
-    let topics = state.transaction_partitions.iter().flatten();
-    let partitions = topics
-        .flat_map(|one| one.partition_ids.iter().map(|index| TopicPartition::new(&*one.topic, PartitionIndex(*index))));
-    LastTransaction {
-        producer_id: ProducerId(state.producer_id),
-        producer_epoch: ProducerEpoch(state.producer_epoch),
-        bumps_epoch: state.client_transaction_version >= 2,
-        outcome: Outcome::Commit,
-        started: WallMillis(state.transaction_start_timestamp_ms),
-        partitions: Some(partitions.collect()),
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! 1. Every object is read and verified. A checkpoint that lacks records is replaced by the previous one, and a damaged
 //!    tail ends early. The store is watched for the backups of a running cluster. Nothing has changed so far.
+//!    Backups that end at different times are rolled back to one consistent state, in the plan.
 //! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes'
 //!    uploads. If they wrote anything meanwhile, the backup is read again. A clone leaves the store alone.
 //! 3. The logs and the metadata are written, and prepared for running clients as by `restore --in-place`.
@@ -12,12 +13,14 @@ mod if_empty;
 mod inconsistent;
 mod later;
 mod logs;
-mod partial;
 mod plan;
 mod report;
+mod rollback;
+mod rollback_report;
 mod segments;
 mod space;
 mod target;
+mod verifier;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -45,6 +48,7 @@ use crate::adopt;
 pub(super) use later::follow_tiering;
 use logs::Ended;
 use plan::Plan;
+pub use rollback::RollbackPolicy;
 use space::SpaceCheck;
 use target::{Marked, Target};
 use watch::Watch;
@@ -64,6 +68,8 @@ pub struct RestoreOptions {
     pub force: bool,
     /// Succeed without a restore if the node has data or the store is empty, and accept no loss.
     pub if_empty: bool,
+    /// What may be rolled back.
+    pub rollback: RollbackPolicy,
 }
 
 /// The backups in the store, for `backup list`.
@@ -129,7 +135,7 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     follow_archive(config, &store, &mut plan, options)?;
 
     // The spool is only a cache, so it gives way if the logs need its space.
-    let bytes: u64 = plan.partitions.iter().map(|partition| partition.records.piece_bytes()).sum();
+    let bytes: u64 = plan.partitions.iter().map(|partition| partition.local_bytes()).sum();
     if target.free_bytes().is_some_and(|free| free < bytes + bytes / 8 + config.disk.reserve_bytes) {
         spool.close();
     }
@@ -191,10 +197,14 @@ fn read_plan(
     spool: &Spool,
     space: &SpaceCheck,
 ) -> Result<Plan, OfflineError> {
-    let mut plan = store.block_on(Plan::make(store, options, spool, space)).map_err(|error| match error {
-        OfflineError::NoIntactBackup { damage, .. } if options.if_empty => OfflineError::Incomplete(damage.to_string()),
-        error => error,
-    })?;
+    let static_config = StaticConfig::new(config.node_id, config.static_config());
+    let mut plan =
+        store.block_on(Plan::make(store, &static_config, options, spool, space)).map_err(|error| match error {
+            OfflineError::NoIntactBackup { damage, .. } if options.if_empty => {
+                OfflineError::Incomplete(damage.to_string())
+            }
+            error => error,
+        })?;
 
     let cluster_id = plan.image.cluster_id();
     if let Some(configured) = config.cluster_id.as_ref().filter(|id| *id != cluster_id) {
@@ -214,6 +224,11 @@ fn read_plan(
     }
     let unread = follow_archive(config, store, &mut plan, options)?;
     plan.warnings.extend(unread);
+
+    if let Some(reason) = rollback_report::unconfirmed(config, &plan).filter(|_| !options.dry_run) {
+        report::print(config, &plan, &[]);
+        return Err(if options.if_empty { OfflineError::Incomplete(reason) } else { OfflineError::Refused(reason) });
+    }
     Ok(plan)
 }
 
@@ -224,10 +239,14 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
 
     let is_damaged = !plan.warnings.is_empty();
     let lacks_partitions = plan.partitions.iter().any(|partition| !partition.has_backup);
+    let is_uneven =
+        rollback_report::unconfirmed(config, &plan).inspect(|it| print_line(&format!("warning: {it}"))).is_some();
     let state = if is_damaged {
         "is damaged (see the warnings)"
     } else if lacks_partitions {
         "lacks partitions (see the warnings)"
+    } else if is_uneven {
+        "is far behind in some partitions (see the warnings)"
     } else if plan.shortfall.is_some() {
         "is intact, but older than asked for (see the warnings)"
     } else {
@@ -239,17 +258,17 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
     ));
 
     // Nobody reads the warnings of a scheduled rehearsal. A shortfall is no fault of the backup: the broker may have been idle.
-    if is_damaged || lacks_partitions { Err(OfflineError::FailedDryRun) } else { Ok(()) }
+    if is_damaged || lacks_partitions || is_uneven { Err(OfflineError::FailedDryRun) } else { Ok(()) }
 }
 
-/// Without it, as after damage, the broker's first checkpoint copies every object.
+/// Without it, as after damage or a rollback, the broker's first checkpoint copies every object.
 fn write_first_backup(
     config: &ServerConfig,
     store: &Store,
     plan: &Plan,
     image: &MetadataImage,
 ) -> Result<(), OfflineError> {
-    if plan.has_damaged_piece {
+    if !plan.is_as_stored() {
         return Ok(());
     }
 
@@ -263,7 +282,7 @@ fn write_first_backup(
             image: encode_entry(image.records())?,
         },
         partitions: partitions.map(|one| (one.id, &one.records)).collect(),
-        is_consistent: !plan.may_split_transactions,
+        is_consistent: plan.horizon.is_none(),
         is_continuous: plan.is_continuous,
         period_ms: period(watch::two_intervals(config) / 2, plan.is_continuous).as_millis() as u64,
     };

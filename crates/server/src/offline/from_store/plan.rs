@@ -1,30 +1,27 @@
-//! Chooses the backups to restore, and verifies every object that the restore needs. Of tiered data that is one
-//! manifest and one state object for each partition.
+//! Chooses the backups to restore, and says what each log gets from them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Range, RangeInclusive};
 
 use stream_admin::time::format_moment;
-use stream_broker::offline::TRANSACTIONS_TOPIC;
-use stream_broker::offline::restore_log::{last_epoch_only, tiered_state};
-use stream_broker::offline::{ambiguity, read_image, shortfall};
+use stream_broker::offline::{TRANSACTIONS_TOPIC, ambiguity, contents, shortfall};
 use stream_client::clock;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
+use stream_metadata::config_def::StaticConfig;
+use stream_metadata::features::is_durable_by_default;
+use stream_metadata::image::is_internal_topic;
 use stream_store::backup::{Backups, Catalog, Found, PieceReader, Spool, signs_of_life};
-use stream_store::tier::Manifests;
-use stream_store::{Concurrent, Store, StoreError};
-use stream_store_logic::backup::{
-    Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Selection, Writer, raise_epochs, select,
-};
-use stream_store_logic::tier::PartitionKey;
-use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis};
+use stream_store::{Store, StoreError};
+use stream_store_logic::backup::{Contents, Entry, PartitionId, Piece, RestorePlan, Selection, Writer};
+use stream_store_logic::tier::RemoteSegment;
+use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
-use super::downloads::Downloads;
 use super::inconsistent::GroupOffsets;
-use super::partial::Activity;
+use super::rollback::verdict::{self, MarkerTime, Verdict};
+use super::rollback::{Changes, Horizon, LogScan, RollbackPolicy, RolledBack};
 use super::space::SpaceCheck;
+use super::verifier::{Failure, Verifier};
 use crate::offline::error::OfflineError;
 
 /// Plans that are made while a running cluster deletes the objects of the previous one.
@@ -40,10 +37,10 @@ pub(super) struct Plan {
     pub(super) partitions: Vec<PartitionPlan>,
     /// The brokers whose backups are used, and the times of those.
     pub(super) backups: Vec<(NodeId, WallMillis)>,
-    /// The backups are not one consistent cut.
-    pub(super) may_split_transactions: bool,
-    /// The transactional producers, if so.
-    pub(super) activity: Activity,
+    /// `None` if the backups are one consistent cut.
+    pub(super) horizon: Option<Horizon>,
+    pub(super) policy: RollbackPolicy,
+    pub(super) rolled_back: RolledBack,
     /// They have the records of every topic.
     pub(super) is_continuous: bool,
     /// The groups in them, if they do not.
@@ -66,6 +63,8 @@ pub(super) struct Plan {
     pub(super) unused: Vec<String>,
     /// The unused segments that the restored cluster will replace and delete.
     pub(super) unused_logs: Vec<String>,
+    /// The partitions whose segments from long after the backup are unused, because they have transactions.
+    pub(super) tiered_transactions: Vec<TopicPartition>,
 }
 
 /// One log.
@@ -81,24 +80,19 @@ pub(super) struct PartitionPlan {
     pub(super) has_backup: bool,
     /// The time of its backup, if that is older than the broker's.
     pub(super) as_of: Option<WallMillis>,
-    /// It was as in its backup during this time.
-    pub(super) backed_up: RangeInclusive<WallMillis>,
-}
-
-/// A failure, and the broker whose backup needs the object.
-struct Failure(Writer, StoreError);
-
-struct Verifier<'a> {
-    store: &'a Store,
-    space: &'a SpaceCheck,
-    tiered: Manifests,
-    skips_damaged: bool,
-    /// The blobs that an earlier attempt has read, by object and position.
-    verified: BTreeSet<(Key, u64)>,
-    /// The transactions in those blobs.
-    activity: Activity,
-    /// The groups in those blobs.
-    group_offsets: GroupOffsets,
+    /// Its backup has all that was committed before this time. `None` if its records are not backed up.
+    pub(super) complete_until: Option<WallMillis>,
+    /// Tiered segments that are written to the disk, before the pieces.
+    pub(super) segments: Vec<RemoteSegment>,
+    /// The offset of their first batch.
+    pub(super) segments_start: Option<Offset>,
+    /// Neither compaction nor tiering keeps anything after the horizon from being rolled back.
+    pub(super) has_history: bool,
+    /// For that, some of its records are from earlier backups or from `segments`.
+    pub(super) is_from_earlier: bool,
+    /// While the plan is made.
+    pub(super) scan: Option<LogScan>,
+    pub(super) changes: Changes,
 }
 
 impl Plan {
@@ -106,15 +100,23 @@ impl Plan {
         self.partitions.iter().any(|one| *one.name.topic == *TRANSACTIONS_TOPIC && one.has_records())
     }
 
+    /// Whether the objects of the backup say what the restored logs have.
+    pub(super) fn is_as_stored(&self) -> bool {
+        !self.has_damaged_piece
+            && self.rolled_back.is_empty()
+            && self.partitions.iter().all(PartitionPlan::is_as_stored)
+    }
+
     pub(super) async fn make(
         store: &Store,
+        config: &StaticConfig,
         options: RestoreOptions,
         spool: &Spool,
         space: &SpaceCheck,
     ) -> Result<Plan, OfflineError> {
         for _ in 1..ATTEMPTS_MAX {
             let before = signs_of_life(store).await?;
-            match Box::pin(Plan::attempt(store, options, spool, space)).await {
+            match Box::pin(Plan::attempt(store, config, options, spool, space)).await {
                 // A running cluster has let the chosen backups expire, and has written newer ones.
                 Err(OfflineError::NoIntactBackup { damage: StoreError::NotFound { .. }, .. })
                     if signs_of_life(store).await? != before => {}
@@ -122,11 +124,12 @@ impl Plan {
             }
         }
 
-        Box::pin(Plan::attempt(store, options, spool, space)).await
+        Box::pin(Plan::attempt(store, config, options, spool, space)).await
     }
 
     async fn attempt(
         store: &Store,
+        config: &StaticConfig,
         options: RestoreOptions,
         spool: &Spool,
         space: &SpaceCheck,
@@ -145,7 +148,7 @@ impl Plan {
             backups.forget_abandoned(owner.generation);
         }
 
-        let mut verifier = Verifier::new(store, space, skips_damaged);
+        let mut verifier = Verifier::new(store, config, space, options);
 
         // Each rejection replaces a backup by an older one or by none, so the loop ends.
         let mut plan = loop {
@@ -157,7 +160,7 @@ impl Plan {
                 return Err(OfflineError::NoIntactBackup { node: writer.node, damage: damage.clone(), skips_damaged });
             }
 
-            match verifier.verify(&backups).await {
+            match Box::pin(verifier.verify(&backups)).await {
                 Ok(Some(plan)) => break plan,
                 Ok(None) => return Err(no_backup(store, options.at)),
                 Err(Failure(writer, error)) if error.is_damage() => backups.reject(writer, error).await?,
@@ -193,13 +196,18 @@ impl Plan {
     }
 
     /// Adds every partition of the image. Returns the brokers whose backups are used.
-    fn add_partitions(&mut self, selection: &Selection<'_>, backups: &Backups) -> BTreeSet<Writer> {
+    pub(super) fn add_partitions(
+        &mut self,
+        selection: &Selection<'_>,
+        backups: &Backups,
+        config: &StaticConfig,
+    ) -> BTreeSet<Writer> {
         let metadata = selection.metadata.writer;
         let mut writers = BTreeSet::from([metadata]);
-        let periods: BTreeMap<Writer, RangeInclusive<WallMillis>> =
-            backups.found().map(|found| (found.manifest.writer, found.manifest.time..=found.time)).collect();
+        let found: BTreeMap<Writer, &Found> = backups.found().map(|found| (found.manifest.writer, found)).collect();
 
         for topic in self.image.topics().iter() {
+            let has_records = contents(&self.image, config, self.is_continuous, &topic.name) != Contents::Bounds;
             for index in topic.partitions.keys().copied() {
                 let id = PartitionId { topic_id: topic.id, index };
                 let name = TopicPartition::new(&*topic.name, index);
@@ -216,11 +224,65 @@ impl Plan {
                     ));
                 }
 
-                let writer = chosen.map_or(metadata, |(writer, _)| writer);
-                self.partitions.push(unverified(id, name, chosen, periods[&writer].clone()));
+                // A new leader may have committed records that it has not uploaded yet.
+                let leader = topic.partition(index).and_then(|assigned| assigned.leader);
+                let by_leader = leader.and_then(|node| found.get(&Writer { node, ..metadata }));
+                let by_entry = chosen.map(|(writer, entry)| entry.as_of.unwrap_or(found[&writer].complete_until(id)));
+                let complete_until = by_entry.into_iter().chain(by_leader.map(|it| it.complete_until(id))).min();
+
+                self.partitions.push(unverified(id, name, chosen, complete_until.filter(|_| has_records)));
             }
         }
         writers
+    }
+
+    /// `None` if the `used` backups are one consistent cut.
+    pub(super) fn find_horizon(&self, used: &[&Found]) -> Option<Horizon> {
+        let is_one_cut = matches!(used, [only] if only.manifest.is_consistent)
+            && self.partitions.iter().all(|partition| partition.as_of.is_none());
+        if is_one_cut {
+            return None;
+        }
+
+        let times = || self.partitions.iter().filter_map(|partition| partition.complete_until);
+        let newest = times().chain(used.iter().map(|found| found.time)).max()?;
+        let has_one_clock = used.len() == 1 && self.image.brokers().count() == 1;
+        Some(Horizon::new(times().min().unwrap_or(newest), newest, has_one_clock))
+    }
+
+    /// Begins the scans of the logs that can have something to roll back.
+    pub(super) fn begin_scans(&mut self) {
+        let Some(horizon) = self.horizon else { return };
+        let has_transactions = self.image.topic(TRANSACTIONS_TOPIC).is_some();
+
+        for partition in self.partitions.iter_mut().filter(|partition| partition.scan.is_none()) {
+            if has_transactions || is_internal_topic(&partition.name.topic) {
+                let mut scan = partition.new_scan(horizon, &self.image);
+                partition.remote.iter().for_each(|state| scan.skip_tiered(state));
+                partition.scan = Some(scan);
+            }
+        }
+    }
+
+    /// Turns the scans into the changes of each log.
+    pub(super) fn end_scans(&mut self) {
+        let Some(horizon) = self.horizon else { return };
+        let logs: Vec<_> = self.partitions.iter().map(PartitionPlan::scanned).collect();
+
+        // No broker of release 0.9.0 runs at that level.
+        let marker_time = if is_durable_by_default(&self.image) { MarkerTime::Decision } else { MarkerTime::Unknown };
+        let mut verdict = Verdict::new(horizon, &logs, marker_time);
+        let rolls_back = self.policy != RollbackPolicy::Declined;
+        if rolls_back {
+            verdict.roll_back();
+        }
+
+        let (changes, rolled_back) = verdict.changes(rolls_back);
+        self.rolled_back = rolled_back;
+        for (partition, changes) in self.partitions.iter_mut().zip(changes) {
+            partition.changes = changes;
+            partition.scan = None;
+        }
     }
 
     /// The time of the oldest backup that is used.
@@ -236,7 +298,44 @@ impl PartitionPlan {
     }
 
     pub(super) fn has_records(&self) -> bool {
-        self.remote.is_some() || !self.records.pieces.is_empty()
+        self.remote.is_some() || !self.records.pieces.is_empty() || !self.segments.is_empty()
+    }
+
+    /// The size of the records that are downloaded.
+    pub(super) fn local_bytes(&self) -> u64 {
+        self.records.piece_bytes() + self.segments.iter().map(|segment| segment.size).sum::<u64>()
+    }
+
+    /// Leaves all its records to tiered storage, which has more than the backup.
+    pub(super) fn continue_after(&mut self, range: TieredRange, state: LogState) {
+        self.records.skip_tiered(range);
+        self.remote = Some(state);
+        self.segments.clear();
+        self.changes = Changes::default();
+    }
+
+    fn is_as_stored(&self) -> bool {
+        !self.is_from_earlier && self.changes.is_empty()
+    }
+
+    /// It skips what a mirror has copied, because those transactions were decided in its source.
+    pub(super) fn new_scan(&self, horizon: Horizon, image: &MetadataImage) -> LogScan {
+        let copied_end = if image.is_mirror(&self.name.topic) {
+            Some(Offset(i64::MAX))
+        } else {
+            image.mirror_partition(self.id.topic_id, self.id.index).copied_end
+        };
+        LogScan::new(horizon, &self.name.topic, copied_end.unwrap_or(Offset::ZERO), self.has_history)
+    }
+
+    fn scanned(&self) -> verdict::Log<'_> {
+        verdict::Log {
+            name: &self.name,
+            complete_until: self.complete_until,
+            tiered_end: self.remote.as_ref().map_or(Offset::ZERO, |state| state.offset),
+            end: self.records.end,
+            scan: self.scan.as_ref(),
+        }
     }
 
     pub(super) fn downloads(&self) -> impl Iterator<Item = (PartitionId, Writer, Piece)> {
@@ -244,187 +343,13 @@ impl PartitionPlan {
     }
 }
 
-impl<'a> Verifier<'a> {
-    fn new(store: &'a Store, space: &'a SpaceCheck, skips_damaged: bool) -> Verifier<'a> {
-        Verifier {
-            store,
-            space,
-            tiered: Manifests::new(store.clone()),
-            skips_damaged,
-            verified: BTreeSet::new(),
-            activity: Activity::default(),
-            group_offsets: GroupOffsets::default(),
-        }
-    }
-
-    /// `None` if there is no backup.
-    async fn verify(&mut self, backups: &Backups) -> Result<Option<Plan>, Failure> {
-        let manifests: Vec<&Manifest> = backups.found().map(|found| &found.manifest).collect();
-        let Some(selection) = select(&manifests) else { return Ok(None) };
-        let metadata = selection.metadata.writer;
-        let image = read_image(self.store, selection.metadata).await.map_err(|error| Failure(metadata, error))?;
-
-        let mut plan = Plan {
-            image,
-            generation: 0,
-            partitions: Vec::new(),
-            backups: Vec::new(),
-            may_split_transactions: false,
-            activity: Activity::default(),
-            is_continuous: selection.metadata.tail.is_some(),
-            group_offsets: GroupOffsets::default(),
-            reader: backups.reader(),
-            skips_damaged: self.skips_damaged,
-            warnings: Vec::new(),
-            losses: Vec::new(),
-            has_damaged_piece: false,
-            shortfall: None,
-            naming_generation: selection.metadata.first_time.map_or(0, |_| metadata.generation),
-            later: Vec::new(),
-            unused: Vec::new(),
-            unused_logs: Vec::new(),
-        };
-
-        let writers = plan.add_partitions(&selection, backups);
-
-        // Before the pieces are measured and verified, because this drops those whose records are tiered.
-        self.add_remote(&mut plan).await.map_err(|error| Failure(metadata, error))?;
-        self.space.warn(&plan);
-
-        let used: Vec<&Found> = backups.found().filter(|found| writers.contains(&found.manifest.writer)).collect();
-        plan.may_split_transactions = used.len() > 1
-            || used.iter().any(|found| !found.manifest.is_consistent)
-            || plan.partitions.iter().any(|partition| partition.as_of.is_some());
-        self.verify_pieces(&mut plan).await?;
-
-        plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();
-        for Found { manifest, time, tail_damage, .. } in &used {
-            let Some(damage) = tail_damage else { continue };
-            plan.losses.push(damage.to_string());
-
-            let node = manifest.writer.node;
-            let time = format_moment(time.0);
-            plan.warnings.push(if self.skips_damaged {
-                format!("{damage}; the backup of broker {node} lacks what is in it")
-            } else {
-                format!("{damage}; the backup of broker {node} ends before it, at {time}")
-            });
-        }
-        Ok(Some(plan))
-    }
-
-    /// Lets the logs continue after their tiered records.
-    async fn add_remote(&self, plan: &mut Plan) -> Result<(), StoreError> {
-        let mut tiered = Vec::new();
-        let mut requests = Vec::new();
-        for partition in &mut plan.partitions {
-            let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
-            let Some(range) = plan.image.tiered(key.topic_id, key.partition) else { continue };
-            partition.records.skip_tiered(range);
-            if range.end > partition.records.log_start {
-                tiered.push((partition, range));
-                requests.push((self.tiered.clone(), key, range));
-            }
-        }
-
-        let mut states =
-            Concurrent::new(requests.into_iter().map(|(tiered, key, range)| tiered_state(tiered, key, range)));
-        for (partition, range) in tiered {
-            match states.take().await {
-                Ok((state, None)) => partition.remote = Some(state),
-                Ok((state, Some(error))) if self.skips_damaged => {
-                    plan.warnings.push(format!("{error}; {} lacks its old leader epochs", partition.name));
-                    partition.remote = Some(state);
-                }
-                // The range stays committed. Without it, the broker would delete the intact segments.
-                Err(error) if self.skips(&error) => {
-                    let name = &partition.name;
-                    plan.warnings.push(format!(
-                        "{error}; {name} cannot serve its records below offset {} until you put the object back, or \
-                         run `hanzo-stream cluster accept-loss {name}`",
-                        range.end
-                    ));
-                    partition.remote = Some(last_epoch_only(range));
-                }
-                Ok((_, Some(error))) | Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-
-    async fn verify_pieces(&mut self, plan: &mut Plan) -> Result<(), Failure> {
-        let location = |writer: Writer, piece: &Piece| (piece.blob.key(writer), piece.blob.range().start);
-        let needs_activity = plan.may_split_transactions && plan.image.topic(TRANSACTIONS_TOPIC).is_some();
-        let mut unread = Vec::new();
-        for partition in &plan.partitions {
-            let is_unread = |(_, writer, piece): &(PartitionId, Writer, Piece)| {
-                let is_verified_tail = plan.reader.is_verified(piece.blob.key(*writer));
-                !self.verified.contains(&location(*writer, piece)) && (needs_activity || !is_verified_tail)
-            };
-            unread.extend(partition.downloads().filter(is_unread).map(|download| (&partition.name, download)));
-        }
-
-        let mut downloads = Downloads::new(&plan.reader, "verified", unread.iter().map(|(_, it)| *it).collect());
-        let mut last_epochs = BTreeMap::new();
-        for (name, (id, writer, piece)) in unread {
-            let stored = downloads.take().await.and_then(|it| if self.skips_damaged { Ok(it) } else { it.complete() });
-            let stored = stored.map_err(|error| Failure(writer, error))?;
-            if needs_activity {
-                self.activity.add(name, &stored.bytes, piece.end);
-            }
-            if !plan.is_continuous {
-                self.group_offsets.add(&plan.image, name, &stored.bytes, piece.end);
-            }
-
-            let last_epoch = last_epochs.entry(id).or_insert(LeaderEpoch::NONE);
-            let wrong_epoch = stored.wrong_epoch.or_else(|| Some(raise_epochs(&stored.bytes, *last_epoch)?.1));
-            *last_epoch = stored.last_epoch_below(piece.end).unwrap_or(*last_epoch);
-            if let Some(offset) = wrong_epoch {
-                plan.has_damaged_piece = true;
-                plan.warnings.push(format!(
-                    "the batch at offset {offset} of {name} has a wrong leader epoch in the object {}; it gets that of \
-                     its neighbours, so no record is lost",
-                    piece.blob.key(writer)
-                ));
-            }
-
-            let Some(error) = stored.damage else {
-                // A piece with a warning is not remembered, so that the next attempt warns of it too.
-                if wrong_epoch.is_none() {
-                    self.verified.insert(location(writer, &piece));
-                }
-                continue;
-            };
-
-            plan.has_damaged_piece = true;
-            let lacks = |absent: &Range<Offset>| {
-                format!("{error}; {name} lacks its records from offset {} to {}", absent.start, absent.end.plus(-1))
-            };
-            plan.warnings.extend(stored.absent.iter().map(lacks));
-            if stored.absent.is_empty() {
-                plan.warnings.push(format!("{error}; other objects have the same records of {name}, so none is lost"));
-            }
-        }
-
-        plan.activity = self.activity.clone();
-        plan.group_offsets = self.group_offsets.clone();
-        Ok(())
-    }
-
-    fn skips(&self, error: &StoreError) -> bool {
-        self.skips_damaged && error.is_damage()
-    }
-}
-
-/// The broker's backup was current during `period`.
 fn unverified(
     id: PartitionId,
     name: TopicPartition,
     chosen: Option<(Writer, &Entry)>,
-    period: RangeInclusive<WallMillis>,
+    complete_until: Option<WallMillis>,
 ) -> PartitionPlan {
     let entry = chosen.map(|(_, entry)| entry);
-    let as_of = entry.and_then(|entry| entry.as_of);
     PartitionPlan {
         id,
         name,
@@ -432,8 +357,14 @@ fn unverified(
         archived_end: Offset::ZERO,
         remote: None,
         has_backup: entry.is_some(),
-        as_of,
-        backed_up: as_of.map_or(period, |time| time..=time),
+        as_of: entry.and_then(|entry| entry.as_of),
+        complete_until,
+        segments: Vec::new(),
+        segments_start: None,
+        has_history: false,
+        is_from_earlier: false,
+        scan: None,
+        changes: Changes::default(),
     }
 }
 

@@ -11,7 +11,7 @@ use stream_store_logic::backup::Contents;
 use stream_types::WallMillis;
 
 use super::plan::{PartitionPlan, Plan};
-use super::{inconsistent, partial};
+use super::{inconsistent, rollback_report};
 use crate::offline::stopped_node::{list, print_fact, print_line, short_list};
 
 /// `facts` are those that only a real run knows.
@@ -26,7 +26,7 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
     print_fact("topics", &format!("{topics} with {partitions} partitions, each with one replica"));
     let users: BTreeSet<&str> = security.scram.keys().map(|(user, _)| user.as_str()).collect();
     print_fact("security", &format!("{} SCRAM users, {} ACLs", users.len(), security.acls.len()));
-    let downloaded: u64 = plan.partitions.iter().map(|one| one.records.piece_bytes()).sum();
+    let downloaded: u64 = plan.partitions.iter().map(|one| one.local_bytes()).sum();
     let tiered: u64 = image.tiered_partitions().map(|(.., range)| range.bytes).sum();
     print_fact("records", &format!("{downloaded} bytes on disk; {tiered} tiered bytes stay in the object store"));
     for (name, segments) in [("tiered later", &plan.later), ("tiered, not used", &plan.unused)] {
@@ -46,6 +46,7 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
     if !gaps.is_empty() {
         print_fact("lost, not archived", &short_list(&gaps));
     }
+    rollback_report::print(config, plan);
     facts.iter().for_each(|(name, value)| print_fact(name, value));
     if partitions > config.cluster.replicas_max as usize {
         print_line(&format!(
@@ -54,9 +55,7 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
             config.cluster.replicas_max
         ));
     }
-    for warning in
-        plan.warnings.iter().chain(&plan.shortfall).cloned().chain(warnings(plan)).chain(partial::warning(config, plan))
-    {
+    for warning in plan.warnings.iter().chain(&plan.shortfall).cloned().chain(warnings(plan)) {
         print_line(&format!("warning: {warning}"));
     }
 }
@@ -91,12 +90,6 @@ fn warnings(plan: &Plan) -> Vec<String> {
     let oldest = plan.partitions.iter().filter_map(|partition| partition.as_of).min();
     if let Some((oldest, older)) = oldest.zip(names(plan, |partition| partition.as_of.is_some())) {
         warnings.push(format!("the backups of {older} are older, back to {}", moment(oldest)));
-    }
-    if !plan.later.is_empty() && plan.has_transactions() {
-        warnings.push(
-            "transactions in segments that were tiered after the backup can be partial; --at leaves those out"
-                .to_owned(),
-        );
     }
     warnings
 }

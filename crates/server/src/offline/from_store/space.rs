@@ -37,7 +37,7 @@ impl SpaceCheck {
         let mut compacted = 0;
         let mut largest_compacted = 0;
         for partition in &plan.partitions {
-            let bytes = partition.records.piece_bytes();
+            let bytes = partition.local_bytes();
             records += bytes;
             if effective_topic_config(&plan.image, &self.static_config, &partition.name.topic).cleanup_policy.compact {
                 compacted += bytes;

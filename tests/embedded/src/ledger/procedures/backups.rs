@@ -22,6 +22,8 @@ use crate::virtual_host::is_virtual;
 
 /// For markers, replication and an upload, while there is no fault.
 pub(super) const SLACK_MS: u64 = 700;
+/// By the manual, the brokers' clocks may differ by this much. A restore distrusts as much of the slowest one's backup.
+const CLOCK_MARGIN_MS: u64 = 500;
 
 impl Run {
     /// The object store of the cluster that clients use.
@@ -53,20 +55,23 @@ impl Run {
         if self.standby.is_some() {
             return Box::pin(self.restore_one_of_two(random)).await;
         }
-        // Otherwise the manual lists how a transaction can be partial.
-        let is_atomic = self.cluster.brokers().len() == 1 && !self.plan.has(Feature::Tiering);
+
         let safe_ends = Cell::new(self.ends());
         if self.plan.has(Feature::Continuous) && is_virtual() && random.chance(350) {
             self.delete_before_disaster().await;
+        } else if self.cluster.brokers().len() > 1 && is_virtual() && random.chance(700) {
+            Box::pin(self.load_with_uneven_backups(random, &safe_ends)).await;
         } else {
             self.load_until_disaster(random, self.watch_backup(&safe_ends, is_virtual())).await;
         }
         if self.is_due(Complication::FalseStart) {
             self.start_without_replication().await;
         }
+
         self.lose_tiered_manifests();
         self.restore_cluster(None).await;
-        self.take_stock(safe_ends.get(), is_atomic).await;
+        self.take_stock(safe_ends.get(), true).await;
+
         if self.is_due(Complication::StalledMarker) {
             Box::pin(self.restore_without_marker(random)).await;
         }
@@ -74,6 +79,37 @@ impl Run {
             Box::pin(self.restore_without_last_uploads(random)).await;
         }
         self.model.borrow_mut().reset_producers();
+    }
+
+    /// The brokers' clocks differ by up to the margin, and one broker's uploads end before the disaster.
+    async fn load_with_uneven_backups(&self, random: &mut Random, safe_ends: &Cell<[i64; 2]>) {
+        let brokers = self.cluster.brokers();
+        for broker in brokers {
+            self.cluster.set_clock_lead(*broker, Duration::from_millis(random.below(CLOCK_MARGIN_MS)));
+        }
+
+        // A takeover may have begun another generation.
+        let generations = std::fs::read_dir(self.store().join("backup/data")).expect("the store has backups");
+        let generation = generations.flatten().map(|entry| entry.path()).max().expect("the store has backups");
+        let data = generation.join(random.pick(brokers).to_string());
+
+        let (fails_after_ms, lag_ms) = (random.between(300, 1_500), random.between(100, 2_500));
+        let last_moments = async {
+            for_at_most(fails_after_ms, self.watch_backup(safe_ends, true)).await;
+            set_file_fault(&data, Some(FileFault::Fails { one_in: 1 }));
+            sleep_ms(lag_ms).await;
+        };
+        {
+            // Retention goes by those clocks.
+            let mut model = self.model.borrow_mut();
+            let disaster = stream_client::wall_millis() + (fails_after_ms + lag_ms + CLOCK_MARGIN_MS) as i64;
+            model.latest_clock = model.latest_clock.max(disaster + 100);
+        }
+        self.load_until(last_moments).await;
+
+        sleep_ms(250).await;
+        set_file_fault(&data, None);
+        self.reach("uneven backups");
     }
 
     /// Deletes the newest manifest of each topic's partition 0. Its segments are intact, so that may cost no record.
@@ -113,8 +149,7 @@ impl Run {
         self.replace_cluster();
         self.cluster.start_from_store_if_empty(&self.scratch).await;
         self.model.borrow_mut().forget_event_ids();
-        // The first restore has left one broker.
-        self.take_stock(safe_ends.get(), !self.plan.has(Feature::Tiering)).await;
+        self.take_stock(safe_ends.get(), true).await;
     }
 
     /// The missing data objects that have stored ones with the same id before and after them.
@@ -131,7 +166,7 @@ impl Run {
     /// Replaces the cluster that clients use.
     pub(super) async fn restore_cluster(&mut self, at: Option<WallMillis>) {
         self.replace_cluster();
-        self.cluster.restore_and_start(&self.scratch, false, at).await;
+        self.cluster.start_from_any_backups(&self.scratch, at).await;
         self.model.borrow_mut().forget_event_ids();
     }
 
@@ -165,6 +200,7 @@ impl Run {
         let client = self.cluster.new_client();
         let mut acknowledged = Vec::new();
         let mut visible = Vec::new();
+        let margin = Duration::from_millis(if self.cluster.brokers().len() > 1 { 2 * CLOCK_MARGIN_MS } else { 0 });
         loop {
             let ends = PARTITIONS.map(|partition| self.model.borrow_mut().partition(partition).stable_end());
             acknowledged.push((Instant::now() + Duration::from_millis(interval_ms + SLACK_MS), ends));
@@ -175,7 +211,7 @@ impl Run {
             {
                 visible.push((Instant::now(), PARTITIONS.map(|it| found[&it].offset.min(ends[it as usize]))));
                 let promised = self.cluster.backed_up_until(self.cluster.brokers()).await;
-                visible.iter().filter(|(time, _)| *time < promised).for_each(|(_, ends)| raise(ends));
+                visible.iter().filter(|(time, _)| *time + margin < promised).for_each(|(_, ends)| raise(ends));
             }
             sleep_ms(100).await;
         }

@@ -69,8 +69,7 @@ impl Run {
                 "rule 3: the restore has aborted a committed transaction, at offset {offset} of partition {partition}"
             );
         }
-        // The first restore has left one broker.
-        self.take_stock(safe_ends, !self.plan.has(Feature::Tiering)).await;
+        self.take_stock(safe_ends, true).await;
     }
 
     /// The crashed nodes elect leaders and take backups, and are killed again. No follower fetches meanwhile, so the high watermarks stay

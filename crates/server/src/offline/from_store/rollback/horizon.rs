@@ -1,0 +1,51 @@
+//! The times that divide a backup into what is certain and what needs evidence.
+
+use stream_store_logic::backup::CLOCK_MARGIN;
+use stream_types::WallMillis;
+
+/// Of backups that are not one cut.
+#[derive(Clone, Copy, Debug)]
+pub(in super::super) struct Horizon {
+    /// The earliest time up to which the backup of a partition is complete.
+    oldest: WallMillis,
+    /// The time of the newest backup.
+    newest: WallMillis,
+    /// By how much two clocks may differ.
+    margin_ms: i64,
+}
+
+impl Horizon {
+    pub(in super::super) fn new(oldest: WallMillis, newest: WallMillis, has_one_clock: bool) -> Horizon {
+        let margin_ms = if has_one_clock { 0 } else { CLOCK_MARGIN.as_millis() as i64 };
+        Horizon { oldest, newest, margin_ms }
+    }
+
+    pub(in super::super) fn newest(self) -> WallMillis {
+        self.newest
+    }
+
+    /// Every backup has what was committed before this time, by whichever broker's clock.
+    pub(in super::super) fn certain(self) -> WallMillis {
+        self.less_margin(self.oldest)
+    }
+
+    /// What happened before this time cannot depend on anything uncertain, by whichever broker's clock.
+    pub(super) fn settled(self) -> WallMillis {
+        self.less_margin(self.certain())
+    }
+
+    /// Whether a backup that is complete up to `until` has what another broker's clock puts at `time`.
+    pub(super) fn covers(self, until: WallMillis, time: WallMillis) -> bool {
+        time < self.less_margin(until)
+    }
+
+    /// Whether something of this time may depend on what a backup lacks. A time after all backups is from a clock that
+    /// was ahead once, and says nothing.
+    pub(super) fn is_uncertain(self, time: WallMillis) -> bool {
+        self.certain() <= time && self.less_margin(time) <= self.newest
+    }
+
+    fn less_margin(self, time: WallMillis) -> WallMillis {
+        WallMillis(time.0.saturating_sub(self.margin_ms))
+    }
+}
