@@ -45,8 +45,8 @@ def wait_for_backup(deployment: Deployment) -> None:
     wait_for(lambda: all(map(is_newer, deployment.running())), 90, "a new backup", every=0.1)
 
 
-def wait_for_tail(deployment: Deployment) -> None:
-    """Until every running broker reports that its continuous backup has everything before this call."""
+def wait_for_tail(deployment: Deployment, *numbers: int) -> None:
+    """Until these brokers, or all that run, report that their continuous backups have everything before this call."""
 
     def has_all(number: int) -> bool:
         # The time before the scrape, or a slow one would overstate the coverage.
@@ -54,7 +54,7 @@ def wait_for_tail(deployment: Deployment) -> None:
         return any(asked - lag > called for lag in samples(deployment.scrape(number), LAG))
 
     called = time.monotonic()
-    wait_for(lambda: all(map(has_all, deployment.running())), 90, "the tail is uploaded", every=0.05)
+    wait_for(lambda: all(map(has_all, numbers or deployment.running())), 90, "the tail is uploaded", every=0.05)
 
 
 def hold_checkpoints(bucket: Bucket) -> None:

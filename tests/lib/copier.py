@@ -1,8 +1,8 @@
-"""An exactly-once application on librdkafka: a member of a group that copies one topic to the same partitions of another.
+"""An exactly-once application on librdkafka: a member of a group that copies one topic to the same partitions of others.
 
-    python -I copier.py SETTINGS SOURCE TARGET TRANSACTIONAL_ID
+    python -I copier.py SETTINGS SOURCE TARGET[,TARGET...] TRANSACTIONAL_ID
 
-It exits after an error that is not retriable, and relies on its supervisor to start it again.
+Its group has the name of the first target. It exits after an error that is not retriable, and relies on its supervisor to start it again.
 """
 
 import faulthandler
@@ -31,9 +31,10 @@ def call(method, *arguments):
             faulthandler.cancel_dump_traceback_later()
 
 
-def main(settings: str, source: str, target: str, transactional_id: str) -> None:
+def main(settings: str, source: str, target_list: str, transactional_id: str) -> None:
+    targets = target_list.split(",")
     producer = Producer(json.loads(settings) | {"transactional.id": transactional_id, "linger.ms": 1})
-    group = {"group.id": target, "group.instance.id": transactional_id, "session.timeout.ms": 10_000, "heartbeat.interval.ms": 500}
+    group = {"group.id": targets[0], "group.instance.id": transactional_id, "session.timeout.ms": 10_000, "heartbeat.interval.ms": 500}
     consumer = Consumer(json.loads(settings) | group | {"enable.auto.commit": False, "auto.offset.reset": "earliest"})
     # First: it aborts the predecessor's transaction, whose pending offsets the consumer would wait for.
     call(producer.init_transactions, CALL_SECONDS)
@@ -58,7 +59,8 @@ def main(settings: str, source: str, target: str, transactional_id: str) -> None
             continue
         call(producer.begin_transaction)
         for message in messages:
-            producer.produce(target, message.value(), partition=message.partition())
+            for target in targets:
+                producer.produce(target, message.value(), partition=message.partition())
         positions = {message.partition(): message.offset() + 1 for message in messages}
         offsets = [TopicPartition(source, *position) for position in positions.items()]
         call(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata(), CALL_SECONDS)

@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -141,6 +142,49 @@ def test_segments_that_were_tiered_after_the_last_backup_are_restored_or_named(n
     wait_until_tiered(node, "orders", 6)
     wait_for_backup(node)
     assert read(node, "orders") == values and unknown <= set(directory.keys("tier/"))
+
+
+def test_later_segments_with_transactions_need_a_decision(node_on, directory):
+    node = node_on(directory)
+    broker = node.brokers[1]
+    values = fill(node, node.create_topic("orders", config=TIERED), "backed up", 2)
+    wait_for_backup(node)
+    broker.settings["hanzo.backup.interval.ms"] = "0"
+    broker.restart()
+    restarted = time.time()
+
+    transactional = b"transactional" + b"." * 600_000
+    with Router(node.connect, [1]) as router:
+        router.create_internal_topics()
+        producer = TransactionalProducer(router, "later")
+        producer.must(producer.init)
+        producer.must(producer.produce, Partition("orders", 0), transactional)
+        producer.must(producer.end, True)
+        producer.describe()
+
+    # Tiering is always somewhat ahead of the backup, and a restore leaves out its last second without asking.
+    wait_for(lambda: time.time() > restarted + 1.1, 60, "the last backup is old")
+    fill(node, "orders", "closes the segment", 1)
+    wait_until_tiered(node, "orders", 3)
+    lose_volume(broker)
+    broker.settings |= SETTINGS
+
+    for flags, exit_status in ((["--dry-run"], 5), ([], 2), (["--if-empty"], 4)):
+        assert re.search("orders-0 .* --accept-rollback", run(broker, "restore", *flags, status=exit_status))
+        assert not broker.data.exists()
+
+    report = run(broker, "restore", "--clone", "--no-rollback")
+    assert "tiered later       orders-0 offsets 2 to 3" in report
+    assert "transactions can be partial" in report
+    node.start()
+    assert read(node, "orders") == [*values, transactional]
+
+    lose_volume(broker)
+    report = run(broker, "restore", "--accept-rollback")
+    assert "tiered later" not in report
+    assert "copied to backup/unused/" in report
+    node.start()
+    assert read(node, "orders") == values
 
 
 def test_later_segments_without_a_manifest_are_kept_after_their_offsets_are_reused(node_on, directory):

@@ -100,8 +100,7 @@ def test_volumes_are_lost_under_load_while_requests_fail(own_deployment, bucket,
     promised = [(partition, offset, value) for when, partition, offset, value in acknowledged if when < covered_until]
     assert promised and [record for record in promised if usage[record[0]].get(record[1]) != record[2]] == []
     assert any(positions) and all(position <= len(values) for position, values in zip(positions, usage, strict=True))
-    if len(deployment.brokers) == 1:
-        assert [list(values.values()) for values in bills] == [list(it.values())[:end] for it, end in zip(usage, positions, strict=True)]
+    assert [list(values.values()) for values in bills] == [list(it.values())[:end] for it, end in zip(usage, positions, strict=True)]
 
 
 def test_a_restored_node_uploads_nothing_again_and_can_be_lost_again(node_on, bucket):

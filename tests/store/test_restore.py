@@ -12,6 +12,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from lib import isolation
 from lib.backups import AGE, SETTINGS, lose_volume, manifests, objects_of, run, wait_for_backup
 from lib.broker import wait_for
 from lib.committed import read_committed
@@ -426,6 +427,8 @@ def test_a_cluster_is_restored_as_one_node_that_grows_again(own_production, buck
         for ledger in ledgers:
             transaction.must(transaction.produce, ledger, b"prepared")
         wait_for_backup(cluster)
+        # Without the clock margin that this waits for, the restore could drop the group's commit too.
+        cluster.command("backup", "now")
         cluster.kill(4)
         transaction.must(transaction.end, True)
     for partition in range(4):
@@ -437,14 +440,25 @@ def test_a_cluster_is_restored_as_one_node_that_grows_again(own_production, buck
         brokers[number].launch()
     assert "run `hanzo-stream restore`" in run(brokers[1], "server", status=2)
     lose_volume(*brokers.values())
-    report = run(brokers[1], "restore")
-    assert "1 completed, 0 aborted" in report and "can be partial" in report and "1 SCRAM users" in report
+    report = run(brokers[1], "restore", "--clone", "--no-rollback")
+    assert "1 completed, 0 aborted" in report
+    assert "transactions can be partial" in report
+    lose_volume(brokers[1])
+
+    # Broker 4's backup is from before the commit, so nothing proves that it has all the transaction's records.
+    report = run(brokers[1], "restore", "--accept-rollback")
+    assert "0 completed, 1 aborted" in report
+    assert " transactional ids: transfer\n" in report
+    assert " transactions aborted in: ledger-0 from offset 0, ledger-1 from offset 0, ledger-2 from offset 0\n" in report
+    assert "partial" not in report
+    assert "1 SCRAM users" in report
     assert "no backup has" not in report
     brokers[1].start()
     send(producer, "audit_log", b"after the restore")
     assert read(cluster, "audit_log") == [*large(12), b"after the failover", b"after the restore"]
     assert [read(cluster, "audit_log", partition) for partition in range(1, 4)] == [[b"after the failover"]] * 3
-    assert [read(cluster, *ledger) for ledger in ledgers] == [[b"prepared"]] * 3
+    assert [read(cluster, *ledger) for ledger in ledgers] == [[]] * 3
+    assert isolation.values(cluster.client(broker=1), "ledger", "read_uncommitted") == ["prepared"] * 3
     assert committed(cluster, "billing", "audit_log") == 5
     assert cluster.rest(broker=1).get("/subjects/audit_log-value/versions/1")["id"] == schema_id
     carol = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "carol", "sasl.password": secret.read_text()}
