@@ -401,7 +401,7 @@ fn reason(text: &str, status: Option<u16>, code: Option<&str>) -> String {
 }
 
 /// `None` if the object is missing or damaged.
-pub(crate) fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+pub fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     result.map(Some).or_else(|error| if error.is_damage() { Ok(None) } else { Err(error) })
 }
 

@@ -37,7 +37,7 @@ pub use claim::{Cluster, ClusterState};
 pub use concurrent::Concurrent;
 pub use config::{Encryption, Provider, StoreConfig, StoreUrl, check_endpoint};
 pub use credentials::{Credentials, CredentialsError};
-pub use error::{Cause, StoreError};
+pub use error::{Cause, StoreError, unless_damaged};
 pub use owner::{Claim, Owner};
 pub use peers::{Inspection, PeerViews, StoreView};
 pub use retry::backoff;

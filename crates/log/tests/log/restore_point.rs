@@ -43,7 +43,7 @@ impl Replica {
     }
 
     fn restored() -> Replica {
-        let mut replica = Replica::backed_up();
+        let replica = Replica::backed_up();
         replica.log.mark_restored().expect("writes the file");
         replica
     }

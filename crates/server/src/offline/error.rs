@@ -56,7 +56,7 @@ pub enum OfflineError {
         "{0}; nothing was changed, because --if-empty accepts no loss: run restore without it, first with --dry-run"
     )]
     Incomplete(String),
-    /// A dry run has found that a restore would succeed, but with warnings of damage or of missing partitions.
+    /// A dry run has found that a restore would succeed, but with warnings of damage, or of partitions that are missing or far behind.
     #[error("the backup is damaged or incomplete: see the warnings")]
     FailedDryRun,
     /// A log cannot be filled from the object store.

@@ -48,6 +48,8 @@ pub struct Change {
 pub struct PointInTime {
     pub(super) at: WallMillis,
     pub(super) last: BTreeMap<Writer, BackupId>,
+    /// The backup after each of those.
+    pub(super) following: Vec<(Writer, BackupId)>,
     /// The time of the first backup after it.
     pub(super) next: Option<WallMillis>,
 }
@@ -106,11 +108,20 @@ impl Catalog {
     /// When a broker's clock showed that time twice.
     pub fn at(&self, at: WallMillis) -> Result<PointInTime, AmbiguousTime> {
         let mut last = BTreeMap::new();
+        let mut following = Vec::new();
         for backups in self.by_writer() {
             let times: Vec<_> = backups.iter().map(|backup| (backup.id, backup.time)).collect();
-            last.extend(backup_at(&times, at)?.map(|id| (backups[0].writer, id)));
+            let Some(id) = backup_at(&times, at)? else { continue };
+            last.insert(backups[0].writer, id);
+            following.extend(backups.iter().find(|backup| backup.id > id).map(|backup| (backup.writer, backup.id)));
         }
-        Ok(PointInTime { at, last, next: self.0.iter().map(|backup| backup.time).filter(|time| *time > at).min() })
+
+        Ok(PointInTime {
+            at,
+            last,
+            following,
+            next: self.0.iter().map(|backup| backup.time).filter(|time| *time > at).min(),
+        })
     }
 
     /// In the order in which they were taken.

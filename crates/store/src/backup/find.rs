@@ -12,6 +12,7 @@ use super::catalog::PointInTime;
 use super::reader::PieceReader;
 use super::replay::{Replayed, TailCache};
 use super::spool::Spool;
+use crate::error::unless_damaged;
 use crate::{Owner, Store, StoreError};
 
 /// The backups in a store.
@@ -23,6 +24,8 @@ pub struct Backups {
     tails: Option<Tails>,
     /// The first checkpoint after the point in time.
     next_checkpoint: Option<WallMillis>,
+    /// The point in time, and each broker's first backup checkpoint after it.
+    following: Option<(WallMillis, Vec<Manifest>)>,
 }
 
 #[derive(Clone, Debug)]
@@ -44,13 +47,13 @@ pub struct Found {
     next_round: Option<WallMillis>,
     /// Later than `time`, if that round shows that the broker was idle in between.
     complete_at: WallMillis,
-    omitted_since: BTreeMap<PartitionId, WallMillis>,
+    uncovered_since: BTreeMap<PartitionId, WallMillis>,
 }
 
 impl Found {
     /// Up to this time, the backup has all that this broker has committed in the partition.
     pub fn complete_until(&self, id: PartitionId) -> WallMillis {
-        self.omitted_since.get(&id).copied().unwrap_or(self.complete_at)
+        self.uncovered_since.get(&id).copied().unwrap_or(self.complete_at)
     }
 }
 
@@ -87,10 +90,28 @@ impl Backups {
         spool: &Spool,
     ) -> Result<Backups, StoreError> {
         let tails = Tails { cache: TailCache::with_spool(skips_damaged, spool), until: point.map(|point| point.at) };
-        Backups::read(store, point, Some(tails)).await
+        let mut backups = Backups::read(store, point, Some(tails)).await?;
+
+        let Some(point) = point else { return Ok(backups) };
+        let mut following = Vec::new();
+        for (writer, id) in &point.following {
+            following.extend(unless_damaged(read_manifest(store, *writer, *id).await)?);
+        }
+        backups.following = Some((point.at, following));
+        Ok(backups)
     }
 
-    /// The same without the tails, which is far less to read.
+    /// The point in time, if a later backup shows that the partition got no records between this entry and then.
+    pub fn idle_until(&self, writer: Writer, entry: &Entry) -> Option<WallMillis> {
+        let (at, following) = self.following.as_ref()?;
+        let is_unchanged = |manifest: &Manifest| {
+            manifest.writer.generation == writer.generation
+                && manifest.entry(entry.id).is_some_and(|later| later.end == entry.end && later.as_of.is_none())
+        };
+        following.iter().any(is_unchanged).then_some(*at)
+    }
+
+    /// As [`Backups::find`] without the tails, which is far less to read.
     pub async fn checkpoints(store: &Store) -> Result<Backups, StoreError> {
         Backups::read(store, None, None).await
     }
@@ -120,7 +141,13 @@ impl Backups {
         for (writer, history) in &mut brokers {
             history.step_back(store, *writer, tails.as_ref()).await?;
         }
-        Ok(Backups { store: store.clone(), brokers, tails, next_checkpoint: point.and_then(|point| point.next) })
+        Ok(Backups {
+            store: store.clone(),
+            brokers,
+            tails,
+            next_checkpoint: point.and_then(|point| point.next),
+            following: None,
+        })
     }
 
     /// Reads their pieces. It has the objects of the tails that were read.
@@ -205,7 +232,7 @@ impl History {
                         tail_damage: replayed.damage,
                         next_round: replayed.next,
                         complete_at: time.max(replayed.idle_until.unwrap_or(time)),
-                        omitted_since: replayed.omitted_since,
+                        uncovered_since: replayed.uncovered_since,
                     });
                     break;
                 }

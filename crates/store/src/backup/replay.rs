@@ -57,16 +57,24 @@ pub(super) struct Replayed {
     pub(super) next: Option<WallMillis>,
     /// The broker had committed nothing more at this time either, by that round.
     pub(super) idle_until: Option<WallMillis>,
-    /// The partitions that the last round has omitted, each with the time when the broker last had no such gap in it.
-    pub(super) omitted_since: BTreeMap<PartitionId, WallMillis>,
+    /// The partitions that the broker has led without a current entry, each with the time when it last had no such gap.
+    pub(super) uncovered_since: BTreeMap<PartitionId, WallMillis>,
 }
 
 impl Replayed {
-    /// `last` ends a round, and `before` is the time of the round before.
-    fn note_omitted(&mut self, last: &TailObject, before: WallMillis) {
-        let complete_at = before.max(last.follows_at.unwrap_or(before));
-        let since = |id: &PartitionId| (*id, self.omitted_since.get(id).copied().unwrap_or(complete_at));
-        self.omitted_since = last.omitted.iter().map(since).collect();
+    fn apply(&mut self, manifest: &mut Manifest, round: &[TailObject], unreadable: Option<Key>) {
+        let Some(last) = round.last() else { return };
+        let complete_at = manifest.time.max(last.follows_at.unwrap_or(manifest.time));
+        manifest.replay_across(round, unreadable);
+        self.complete_at = Some(manifest.time);
+
+        // A new leader's sections have no effect until its checkpoint is stored.
+        let is_current = |id: &PartitionId| manifest.entry(*id).is_some_and(|entry| entry.as_of.is_none());
+        self.uncovered_since.retain(|id, _| !is_current(id));
+        let changed = round.iter().flat_map(TailObject::changes).map(|change| change.id);
+        for id in changed.chain(last.omitted.iter().copied()).filter(|id| !is_current(id)) {
+            self.uncovered_since.entry(id).or_insert(complete_at);
+        }
     }
 }
 
@@ -197,13 +205,9 @@ impl TailCache {
 
                     // A round is applied only with its last object, so that all partitions are from one cut.
                     let is_last = object.is_last;
-                    if is_last {
-                        replayed.note_omitted(&object, manifest.time);
-                    }
                     round.push(object);
                     if is_last {
-                        manifest.replay_across(&std::mem::take(&mut round), unreadable);
-                        replayed.complete_at = Some(manifest.time);
+                        replayed.apply(manifest, &std::mem::take(&mut round), unreadable);
                     }
                 }
                 Read::Seal => break,

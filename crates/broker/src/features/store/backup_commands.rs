@@ -72,9 +72,9 @@ impl StoreState {
     pub(crate) async fn back_up_now(&self) -> Result<Value, String> {
         self.check_backups().await?;
 
-        // A restore of several backups does not trust their last moments, so those must be after the request.
+        // A restore of several backups distrusts the last margin of the slowest clock, and a commit may have the fastest.
         if self.context.image().brokers().count() > 1 {
-            sleep(CLOCK_MARGIN + Duration::from_millis(1)).await;
+            sleep(2 * CLOCK_MARGIN + Duration::from_millis(1)).await;
         }
 
         let mut failures = 0;

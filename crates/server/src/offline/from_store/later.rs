@@ -11,7 +11,7 @@ use stream_metadata::{ConfigResourceType, MetadataImage};
 use stream_store::tier::Manifests;
 use stream_store::{PART_BYTES, Store, StoreError};
 use stream_store_logic::tier::{ManifestLoader, PartitionKey, StoredObjects, topic_directory};
-use stream_types::{LeaderEpoch, Offset, TieredRange, TopicPartition, Uuid};
+use stream_types::{LeaderEpoch, Offset, TieredRange, TopicPartition, Uuid, WallMillis};
 
 use super::plan::Plan;
 use super::rollback::RollbackPolicy;
@@ -20,8 +20,13 @@ use crate::offline::error::OfflineError;
 /// No broker deletes from this directory.
 const UNUSED: &str = "backup/unused";
 
-/// `usual_lag` is how far tiering gets ahead of backups that work.
-pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> Result<(), OfflineError> {
+/// `usual_lag` is how far tiering gets ahead of backups that work. The plan's backups were the newest at `chosen_at`.
+pub(super) async fn add(
+    store: &Store,
+    plan: &mut Plan,
+    chosen_at: WallMillis,
+    usual_lag: Duration,
+) -> Result<(), OfflineError> {
     let listing = match store.list("tier").await {
         Err(error @ StoreError::Other(_)) => {
             plan.unused.push(format!("any segments that were tiered after the backup ({error})"));
@@ -31,7 +36,7 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
     };
 
     // The last moments are not worth partial transactions.
-    let tiered_at = listing.iter().map(|object| object.modified.0).max().unwrap_or(0);
+    let tiered_at = listing.iter().map(|object| object.modified.0).max().unwrap_or(0).min(chosen_at.0);
     let is_current =
         plan.backups.iter().all(|(_, time)| i128::from(tiered_at - time.0) <= usual_lag.as_millis() as i128);
     let keeps_cut = is_current && plan.has_transactions();

@@ -88,7 +88,7 @@ pub fn list_backups(config: &ServerConfig) -> Result<serde_json::Value, OfflineE
 ///
 /// # Errors
 /// When a directory has data, the store has no intact backup, or the storage fails. A dry run also fails for damage that a
-/// restore would only warn of.
+/// restore would only warn of, and if a backup is far behind.
 pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Result<(), OfflineError> {
     if options.if_empty && !if_empty::is_needed(config)? {
         return Ok(());
@@ -197,6 +197,7 @@ fn read_plan(
     spool: &Spool,
     space: &SpaceCheck,
 ) -> Result<Plan, OfflineError> {
+    let began = WallMillis(clock::wall_millis());
     let static_config = StaticConfig::new(config.node_id, config.static_config());
     let mut plan =
         store.block_on(Plan::make(store, &static_config, options, spool, space)).map_err(|error| match error {
@@ -220,7 +221,7 @@ fn read_plan(
     }
 
     if options.at.is_none() {
-        store.block_on(later::add(store, &mut plan, watch::two_intervals(config)))?;
+        store.block_on(later::add(store, &mut plan, began, watch::two_intervals(config)))?;
     }
     let unread = follow_archive(config, store, &mut plan, options)?;
     plan.warnings.extend(unread);
@@ -239,8 +240,9 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
 
     let is_damaged = !plan.warnings.is_empty();
     let lacks_partitions = plan.partitions.iter().any(|partition| !partition.has_backup);
-    let is_uneven =
-        rollback_report::unconfirmed(config, &plan).inspect(|it| print_line(&format!("warning: {it}"))).is_some();
+    let uneven = rollback_report::unconfirmed(config, &plan).or_else(|| rollback_report::far_behind(config, &plan));
+    let is_uneven = uneven.inspect(|warning| print_line(&format!("warning: {warning}"))).is_some();
+
     let state = if is_damaged {
         "is damaged (see the warnings)"
     } else if lacks_partitions {

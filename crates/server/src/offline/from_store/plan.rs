@@ -18,6 +18,7 @@ use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::inconsistent::GroupOffsets;
+use super::rollback::earlier::Deletion;
 use super::rollback::verdict::{self, MarkerTime, Verdict};
 use super::rollback::{Changes, Horizon, LogScan, RollbackPolicy, RolledBack};
 use super::space::SpaceCheck;
@@ -90,6 +91,8 @@ pub(super) struct PartitionPlan {
     pub(super) has_history: bool,
     /// For that, some of its records are from earlier backups or from `segments`.
     pub(super) is_from_earlier: bool,
+    /// One since the horizon, which is undone if anything is rolled back.
+    pub(super) deletion: Option<Deletion>,
     /// While the plan is made.
     pub(super) scan: Option<LogScan>,
     pub(super) changes: Changes,
@@ -229,6 +232,7 @@ impl Plan {
                 let by_leader = leader.and_then(|node| found.get(&Writer { node, ..metadata }));
                 let by_entry = chosen.map(|(writer, entry)| entry.as_of.unwrap_or(found[&writer].complete_until(id)));
                 let complete_until = by_entry.into_iter().chain(by_leader.map(|it| it.complete_until(id))).min();
+                let complete_until = complete_until.max(chosen.and_then(|(writer, it)| backups.idle_until(writer, it)));
 
                 self.partitions.push(unverified(id, name, chosen, complete_until.filter(|_| has_records)));
             }
@@ -282,6 +286,9 @@ impl Plan {
         for (partition, changes) in self.partitions.iter_mut().zip(changes) {
             partition.changes = changes;
             partition.scan = None;
+            if let Some(deletion) = partition.deletion.take_if(|_| self.rolled_back.is_empty()) {
+                deletion.repeat(&mut partition.records);
+            }
         }
     }
 
@@ -363,6 +370,7 @@ fn unverified(
         segments_start: None,
         has_history: false,
         is_from_earlier: false,
+        deletion: None,
         scan: None,
         changes: Changes::default(),
     }

@@ -8,6 +8,7 @@ use stream_admin::time::format_moment;
 use stream_broker::offline::{age_text, contents};
 use stream_config::ServerConfig;
 use stream_metadata::config_def::{StaticConfig, effective_topic_config};
+use stream_metadata::features::is_durable_by_default;
 use stream_store::backup::period;
 use stream_store_logic::backup::{CLOCK_MARGIN, Contents};
 
@@ -21,7 +22,7 @@ const FAR_BEHIND_PERIODS: u32 = 3;
 const FAR_BEHIND_MIN: Duration = Duration::from_secs(15);
 
 pub(super) fn print(config: &ServerConfig, plan: &Plan) {
-    let RolledBack { transactional_ids, first_offsets, groups } = &plan.rolled_back;
+    let RolledBack { transactional_ids, first_offsets, groups, .. } = &plan.rolled_back;
     if let Some(horizon) = plan.horizon {
         let text = if plan.rolled_back.is_empty() {
             "nothing".to_owned()
@@ -49,35 +50,44 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan) {
 
 /// Why the restore needs `--accept-rollback`, if it does.
 pub(super) fn unconfirmed(config: &ServerConfig, plan: &Plan) -> Option<String> {
-    if plan.policy != RollbackPolicy::Recent {
-        return None;
+    let mut causes = Vec::new();
+
+    // A broker that has outlived the others is far ahead of them too, but has committed nothing since.
+    let span = plan.horizon.zip(plan.rolled_back.last_time).map(|(horizon, last)| last.0 - horizon.oldest().0);
+    if span.is_some_and(|millis| millis > lag_limit_ms(config, plan)) {
+        causes.extend(far_behind(config, plan).map(|lag| format!("{lag}, so later commits are rolled back")));
+    }
+    if !plan.tiered_transactions.is_empty() {
+        let names = short_list(&plan.tiered_transactions);
+        causes.push(format!(
+            "the segments of {names} from long after the backup are left out, because they have transactions"
+        ));
     }
 
-    let cause = far_behind(config, plan).filter(|_| !plan.rolled_back.is_empty()).or_else(|| {
-        let names = short_list(&plan.tiered_transactions);
-        (!names.is_empty())
-            .then(|| format!("{names} tiered transactions long after the backup, which are not restored"))
-    })?;
-    Some(format!(
-        "{cause}: confirm that with --accept-rollback, or keep them with --no-rollback, which can leave transactions \
-         partial"
-    ))
+    (!causes.is_empty() && plan.policy == RollbackPolicy::Recent).then(|| {
+        format!(
+            "{}: confirm that with --accept-rollback, or keep them with --no-rollback, which can leave transactions partial",
+            causes.join(", and ")
+        )
+    })
 }
 
-fn far_behind(config: &ServerConfig, plan: &Plan) -> Option<String> {
-    let newest = plan.horizon?.newest();
-    let limit = FAR_BEHIND_MIN.max(period(two_intervals(config) / 2, plan.is_continuous) * FAR_BEHIND_PERIODS);
+/// Names the partitions whose backups are far behind the newest, unless a flag has accepted that.
+pub(super) fn far_behind(config: &ServerConfig, plan: &Plan) -> Option<String> {
+    let newest = plan.horizon.filter(|_| plan.policy == RollbackPolicy::Recent)?.newest();
+    let limit_ms = lag_limit_ms(config, plan);
     let lag_ms = |partition: &PartitionPlan| partition.complete_until.map_or(0, |time| newest.0.saturating_sub(time.0));
 
-    let behind: Vec<_> =
-        plan.partitions.iter().filter(|it| i128::from(lag_ms(it)) > limit.as_millis() as i128).collect();
+    let behind: Vec<_> = plan.partitions.iter().filter(|partition| lag_ms(partition) > limit_ms).collect();
     let longest = behind.iter().map(|partition| lag_ms(partition)).max()?;
     let names: Vec<_> = behind.iter().map(|partition| &partition.name).collect();
-    Some(format!(
-        "the backups of {} are up to {} behind the others, so later commits are rolled back",
-        short_list(&names),
-        age_text(longest)
-    ))
+    Some(format!("the backups of {} are up to {} behind the others", short_list(&names), age_text(longest)))
+}
+
+fn lag_limit_ms(config: &ServerConfig, plan: &Plan) -> i64 {
+    let tail_interval = config.backup_tail_interval.filter(|_| plan.is_continuous).unwrap_or_default();
+    let period = period(two_intervals(config) / 2, plan.is_continuous).max(tail_interval);
+    i64::try_from(FAR_BEHIND_MIN.max(period.saturating_mul(FAR_BEHIND_PERIODS)).as_millis()).unwrap_or(i64::MAX)
 }
 
 /// The ways in which this restore can still be inconsistent.
@@ -90,6 +100,12 @@ fn limits(config: &ServerConfig, plan: &Plan) -> Vec<String> {
     } else if plan.backups.len() > 1 {
         let margin = CLOCK_MARGIN.as_secs_f64();
         limits.push(format!("the backups fit together only if the brokers' clocks were within {margin} s"));
+        if plan.has_transactions() && !is_durable_by_default(&plan.image) {
+            limits.push(
+                "before `cluster upgrade`, the old transaction protocol needs clocks that agree to milliseconds"
+                    .to_owned(),
+            );
+        }
     }
     if !plan.rolled_back.is_empty() {
         limits.push("consumers and the archive may already have seen what is rolled back".to_owned());

@@ -23,6 +23,7 @@ pub(super) struct LateCommits {
     /// The records to drop.
     pub(super) offsets: BTreeSet<Offset>,
     pub(super) groups: BTreeSet<String>,
+    pub(super) last_time: Option<WallMillis>,
     /// The last commits that stay.
     committed: BTreeMap<Position, i64>,
     /// The share partitions with a snapshot that stays.
@@ -44,7 +45,7 @@ impl LateCommits {
             // A commit that goes back skips nothing.
             let advances = self.committed.get(&position).map_or(has_history, |before| commit > *before);
             if is_late && advances {
-                self.drop_record(offset, position.0);
+                self.drop_record(batch, offset, position.0);
             } else {
                 self.committed.insert(position, commit);
             }
@@ -63,25 +64,27 @@ impl LateCommits {
                 if record.value.is_none() {
                     self.snapshots.remove(&share_partition);
                 } else if !self.snapshots.insert(share_partition) && is_late {
-                    self.drop_record(offset, group_id.to_string());
+                    self.drop_record(batch, offset, group_id.to_string());
                 }
             } else if is_late && let Ok(ShareUpdateKey { group_id, .. }) = decode_key(key) {
-                self.drop_record(offset, group_id.to_string());
+                self.drop_record(batch, offset, group_id.to_string());
             }
         }
     }
 
-    /// A batch that is not late proves that those before it are not either, whatever their clock said.
+    /// A batch from before the horizon proves that those before it are too, whatever their clock said.
     fn is_late(&mut self, batch: &Batch, horizon: Horizon) -> bool {
-        let is_late = horizon.is_uncertain(WallMillis(batch.header().max_timestamp));
-        if !is_late {
+        let time = WallMillis(batch.header().max_timestamp);
+        if time < horizon.certain() {
             self.offsets.clear();
             self.groups.clear();
+            self.last_time = None;
         }
-        is_late
+        horizon.is_uncertain(time)
     }
 
-    fn drop_record(&mut self, offset: Offset, group: String) {
+    fn drop_record(&mut self, batch: &Batch, offset: Offset, group: String) {
+        self.last_time = self.last_time.max(Some(WallMillis(batch.header().max_timestamp)));
         self.offsets.insert(offset);
         self.groups.insert(group);
     }

@@ -9,7 +9,7 @@ use stream_coordinator::transaction::TxnState;
 use stream_types::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicPartition, WallMillis};
 
 use super::Horizon;
-use super::scan::records_of;
+use super::scan::{StoredMarker, records_of};
 
 /// A prepare record.
 #[derive(Clone, Debug)]
@@ -28,10 +28,12 @@ pub(in super::super) struct Decision {
 
 #[derive(Debug, Default)]
 pub(super) struct Decisions {
-    /// In the log's order, by transactional id. Those that were completed before [`Horizon::settled`] are left out.
+    /// In the log's order, by transactional id. Of those from before [`Horizon::settled`], only the last is kept.
     pub(super) by_id: BTreeMap<String, Vec<Decision>>,
     /// The transactional id of every producer in the log.
     pub(super) ids: BTreeMap<ProducerId, String>,
+    /// The ids whose last record has an open transaction, and the time of that record.
+    pub(super) ongoing: BTreeMap<String, WallMillis>,
     /// The last record from before [`Horizon::settled`].
     last_settled: Option<Offset>,
 }
@@ -61,6 +63,12 @@ impl Decision {
         })
     }
 
+    /// A decision has no marker from after its completion, and an abort has no commit marker.
+    pub(super) fn may_have(&self, marker: &StoredMarker, horizon: Horizon) -> bool {
+        let is_too_late = self.completed.is_some_and(|(_, completed)| horizon.covers(marker.time, completed));
+        !is_too_late && (self.is_commit || !marker.is_commit)
+    }
+
     /// Whether records of this epoch can belong to it.
     pub(super) fn ends_epoch(&self, epoch: ProducerEpoch) -> bool {
         i32::from(self.producer_epoch.get()) - i32::from(self.bumps_epoch) == i32::from(epoch.get())
@@ -79,29 +87,34 @@ impl Decisions {
             if is_settled {
                 self.last_settled = Some(offset);
             }
-            self.complete(id, offset, time, is_settled);
+            self.complete(id, offset, time);
+            self.ongoing.remove(id);
 
             let state = record.value.and_then(|value| decode_versioned::<TransactionLogValue>(value).ok());
             let Some(state) = state else { continue };
             self.ids.entry(ProducerId(state.producer_id)).or_insert_with(|| id.to_owned());
+            if state.transaction_status == TxnState::Ongoing as i8 {
+                self.ongoing.insert(id.to_owned(), WallMillis(state.transaction_last_update_timestamp_ms));
+            }
+
             if let Some(decision) = Decision::of(&state) {
-                self.by_id.entry(id.to_owned()).or_default().push(decision);
+                let decisions = self.by_id.entry(id.to_owned()).or_default();
+                if is_settled {
+                    decisions.clear();
+                }
+                decisions.push(decision);
             }
         }
     }
 
-    /// Whether the log's order shows that it was completed long ago. Its own time is then that of a wrong clock.
+    /// Whether the log's order shows that it was completed long ago, whatever its own time says.
     pub(super) fn is_settled(&self, decision: &Decision) -> bool {
         decision.completed.is_some_and(|(offset, _)| Some(offset) <= self.last_settled)
     }
 
-    fn complete(&mut self, id: &str, offset: Offset, time: WallMillis, is_settled: bool) {
-        let Some(decisions) = self.by_id.get_mut(id) else { return };
-        let Some(last) = decisions.last_mut().filter(|last| last.completed.is_none()) else { return };
-
-        last.completed = Some((offset, time));
-        if is_settled && last.time <= time {
-            decisions.pop();
+    fn complete(&mut self, id: &str, offset: Offset, time: WallMillis) {
+        if let Some(last) = self.by_id.get_mut(id).and_then(|decisions| decisions.last_mut()) {
+            last.completed.get_or_insert((offset, time));
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Takes compacted and tiered partitions from the backups before the horizon, and continues them to the same end.
+//! Takes partitions from the backups before the horizon, and continues them to the same end.
 //!
 //! Compaction may have removed the value before one that is rolled back, or a prepare record. A tiered segment cannot
-//! be rewritten. A partition for which the earlier backups are gone or damaged stays as it is.
+//! be rewritten. An application may have deleted input that it has to read again. A partition for which the earlier
+//! backups are gone or damaged stays as it is.
 
 use stream_broker::offline::restore_log::tiered_state;
 use stream_broker::offline::{SHARE_STATE_TOPIC, read_image};
@@ -12,7 +13,7 @@ use stream_metadata::image::is_internal_topic;
 use stream_metadata::restore::set_remote_segments;
 use stream_store::backup::{Backups, Catalog, PieceReader};
 use stream_store::tier::Manifests;
-use stream_store::{Store, StoreError};
+use stream_store::{Store, StoreError, unless_damaged};
 use stream_store_logic::backup::{Entry, Manifest, PartitionId, RestorePlan, Writer, select};
 use stream_store_logic::tier::PartitionKey;
 use stream_types::{Offset, TieredRange};
@@ -30,6 +31,22 @@ struct Earlier {
     continued: Backups,
 }
 
+/// A log start that has risen since the horizon.
+#[derive(Clone, Copy, Debug)]
+pub(in super::super) struct Deletion {
+    log_start: Offset,
+    /// How many pieces were added for the records below it.
+    pieces: usize,
+}
+
+impl Deletion {
+    /// Deletes the records again.
+    pub(in super::super) fn repeat(self, records: &mut RestorePlan) {
+        records.log_start = self.log_start;
+        records.pieces.drain(..self.pieces);
+    }
+}
+
 /// `newest` are the backups of the plan, whose metadata is of this `generation`.
 pub(in super::super) async fn go_back(
     store: &Store,
@@ -39,6 +56,8 @@ pub(in super::super) async fn go_back(
     plan: &mut Plan,
 ) -> Result<(), StoreError> {
     let Some(horizon) = plan.horizon else { return Ok(()) };
+
+    // Damage to an earlier backup is no reason to reject the newest.
     let Some(earlier) = unless_damaged(Earlier::find(store, horizon, generation).await)?.flatten() else {
         return Ok(());
     };
@@ -46,19 +65,20 @@ pub(in super::super) async fn go_back(
     let has_transactions = plan.has_transactions();
     for partition in &mut plan.partitions {
         let topic: &str = &partition.name.topic;
-        if partition.complete_until.is_none() || !(has_transactions || is_internal_topic(topic)) {
-            partition.has_history = true;
-            continue;
-        }
-
+        let is_tiered = plan.image.tiered(partition.id.topic_id, partition.id.index).is_some();
         let is_compacted = effective_topic_config(&plan.image, config, topic).cleanup_policy.compact;
-        partition.has_history = if plan.image.tiered(partition.id.topic_id, partition.id.index).is_some() {
-            unless_damaged(earlier.lower_tier(store, horizon, &mut plan.image, partition).await)? == Some(true)
+        let is_rewritten = has_transactions || is_internal_topic(topic);
+
+        let gone_back = if partition.complete_until.is_none() || ((is_tiered || is_compacted) && !is_rewritten) {
+            Ok(true)
+        } else if is_tiered {
+            earlier.lower_tier(store, horizon, &mut plan.image, partition).await
         } else if is_compacted || topic == SHARE_STATE_TOPIC {
-            unless_damaged(earlier.undo_compaction(&plan.reader, newest, partition).await)? == Some(true)
+            earlier.undo_compaction(&plan.reader, newest, partition).await
         } else {
-            true
+            earlier.undo_deletion(&plan.reader, partition).await
         };
+        partition.has_history = unless_damaged(gone_back)? == Some(true);
     }
     Ok(())
 }
@@ -116,6 +136,29 @@ impl Earlier {
             partition.is_from_earlier = true;
         }
         partition.records.log_start = log_start;
+        Ok(true)
+    }
+
+    /// Adds the records that were deleted since the horizon. Whether it could.
+    async fn undo_deletion(&self, reader: &PieceReader, partition: &mut PartitionPlan) -> Result<bool, StoreError> {
+        let log_start = partition.records.log_start;
+        let Some(mut records) = self.base(partition.id).filter(|base| base.log_start < log_start) else {
+            return Ok(true);
+        };
+
+        let kept_from = partition.records.pieces.first().map_or(log_start, |(_, first)| first.from);
+        records.continue_with(&self.entries(&self.continued, partition.id));
+        if records.end < kept_from {
+            return Ok(false);
+        }
+
+        records.pieces.retain(|(_, piece)| piece.from < kept_from);
+        records.pieces.last_mut().into_iter().for_each(|(_, last)| last.end = last.end.min(kept_from));
+        verify(reader, partition.id, &records).await?;
+
+        partition.deletion = Some(Deletion { log_start, pieces: records.pieces.len() });
+        partition.records.log_start = records.log_start;
+        partition.records.pieces.splice(..0, records.pieces);
         Ok(true)
     }
 
@@ -199,12 +242,4 @@ async fn verify(reader: &PieceReader, id: PartitionId, records: &RestorePlan) ->
         }
     }
     Ok(())
-}
-
-/// Damage to an earlier backup is no reason to reject the newest.
-fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
-    match result {
-        Err(error) if error.is_damage() => Ok(None),
-        result => result.map(Some),
-    }
 }

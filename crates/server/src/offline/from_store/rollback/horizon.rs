@@ -3,6 +3,9 @@
 use stream_store_logic::backup::CLOCK_MARGIN;
 use stream_types::WallMillis;
 
+/// A backup can have commits from this long after its time, because its logs are read one by one (milliseconds).
+const CUT_MS_MAX: i64 = 5_000;
+
 /// Of backups that are not one cut.
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) struct Horizon {
@@ -18,6 +21,10 @@ impl Horizon {
     pub(in super::super) fn new(oldest: WallMillis, newest: WallMillis, has_one_clock: bool) -> Horizon {
         let margin_ms = if has_one_clock { 0 } else { CLOCK_MARGIN.as_millis() as i64 };
         Horizon { oldest, newest, margin_ms }
+    }
+
+    pub(in super::super) fn oldest(self) -> WallMillis {
+        self.oldest
     }
 
     pub(in super::super) fn newest(self) -> WallMillis {
@@ -39,10 +46,14 @@ impl Horizon {
         time < self.less_margin(until)
     }
 
-    /// Whether something of this time may depend on what a backup lacks. A time after all backups is from a clock that
-    /// was ahead once, and says nothing.
+    /// Whether something of this time may depend on what a backup lacks.
     pub(super) fn is_uncertain(self, time: WallMillis) -> bool {
-        self.certain() <= time && self.less_margin(time) <= self.newest
+        self.certain() <= time && !self.is_from_wrong_clock(time)
+    }
+
+    /// A time long after all backups is from a clock that was ahead once, and says nothing.
+    pub(super) fn is_from_wrong_clock(self, time: WallMillis) -> bool {
+        time.0.saturating_sub(CUT_MS_MAX) > self.newest.0
     }
 
     fn less_margin(self, time: WallMillis) -> WallMillis {

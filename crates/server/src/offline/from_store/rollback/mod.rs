@@ -1,7 +1,7 @@
 //! Makes one consistent state of backups that end at different times, as those of a cluster's brokers do.
 //!
 //! 1. [`Horizon`] finds the time up to which every partition's backup is complete.
-//! 2. [`earlier`] takes partitions from before that time, where compaction or tiering would be in the way.
+//! 2. [`earlier`] takes partitions from before that time, where compaction, tiering or a deletion would be in the way.
 //! 3. A [`LogScan`] notes what each log has from around that time and later.
 //! 4. [`verdict`] rolls back the transactions that are not whole, and those that depend on them.
 //! 5. [`Changes`] rewrite each log's batches while the restore writes them. No offset moves.
@@ -21,7 +21,7 @@ pub(super) mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_types::{Offset, TopicPartition};
+use stream_types::{Offset, TopicPartition, WallMillis};
 
 pub(super) use changes::Changes;
 pub(super) use decisions::Decision;
@@ -48,6 +48,8 @@ pub(super) struct RolledBack {
     pub(super) first_offsets: BTreeMap<TopicPartition, Offset>,
     /// The consumer groups and share groups that get input again.
     pub(super) groups: BTreeSet<String>,
+    /// Of the last commit among all that.
+    pub(super) last_time: Option<WallMillis>,
 }
 
 impl RolledBack {

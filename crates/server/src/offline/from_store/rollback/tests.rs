@@ -42,7 +42,10 @@ struct Dice(u64, u64);
 
 #[derive(Clone, Copy)]
 enum Step {
+    Open,
     Write(usize),
+    Decide,
+    /// The prepare record is committed.
     Prepare,
     Mark(usize),
     Complete,
@@ -55,7 +58,7 @@ struct Fact {
     epoch: i16,
     /// The offset of its input up to which it has read.
     read_to: i64,
-    /// By the true time, and by the coordinator's clock.
+    /// The true time when its prepare record was committed, and the time in that record.
     decided: Option<(i64, i64)>,
     /// The offset of its marker in `middle`.
     marker_in_middle: Option<i64>,
@@ -138,7 +141,8 @@ impl Cluster {
         let mut marked = logs.to_vec();
         marked.rotate_left(self.dice.below(logs.len() as i64) as usize);
         let writes = logs.iter().copied().map(Step::Write);
-        writes.chain([Step::Prepare]).chain(marked.into_iter().map(Step::Mark)).chain([Step::Complete]).collect()
+        let decision = [Step::Open].into_iter().chain(writes).chain([Step::Decide, Step::Prepare]);
+        decision.chain(marked.into_iter().map(Step::Mark)).chain([Step::Complete]).collect()
     }
 
     fn take(&mut self, now: i64, number: usize, step: Step) {
@@ -147,6 +151,7 @@ impl Cluster {
         let producer_id = ProducerId(copier as i64);
 
         match step {
+            Step::Open => self.write_state(now, number, TxnState::Ongoing),
             Step::Write(log) => {
                 let (key, value) = commit(&format!("group-{copier}"), LOGS[input].0, read_to, &number.to_string());
                 let builder = BatchBuilder::new().transactional(true);
@@ -154,8 +159,9 @@ impl Cluster {
                 builder.push(number as i64, Some(&key), Some(&value), &[]);
                 self.append(now, log, builder.build().unwrap());
             }
+            Step::Decide => self.facts[number].decided = Some((now, now + self.leads[coordinator])),
             Step::Prepare => {
-                self.facts[number].decided = Some((now, now + self.leads[coordinator]));
+                self.facts[number].decided = decided.map(|(_, by_coordinator)| (now, by_coordinator));
                 self.write_state(now, number, if is_commit { TxnState::PrepareCommit } else { TxnState::PrepareAbort });
             }
             Step::Mark(log) => {
@@ -178,14 +184,15 @@ impl Cluster {
     }
 
     fn write_state(&mut self, now: i64, number: usize, state: TxnState) {
-        let Fact { copier, epoch, .. } = self.facts[number];
+        let Fact { copier, epoch, decided, .. } = self.facts[number];
         let (_, logs, coordinator) = COPIERS[copier];
-        let time = now + self.leads[coordinator];
+        let is_prepared = matches!(state, TxnState::PrepareCommit | TxnState::PrepareAbort);
+        let time = decided.filter(|_| is_prepared).map_or(now + self.leads[coordinator], |(_, time)| time);
 
         let listed = |log: &usize| PartitionsSchema { topic: LOGS[*log].0.into(), partition_ids: vec![LOGS[*log].1] };
         let value = TransactionLogValue {
             producer_id: copier as i64,
-            producer_epoch: epoch + i16::from(self.bumps_epoch),
+            producer_epoch: epoch + i16::from(self.bumps_epoch && state != TxnState::Ongoing),
             transaction_status: state as i8,
             transaction_partitions: Some(logs.iter().map(listed).collect()),
             transaction_last_update_timestamp_ms: time,

@@ -140,7 +140,7 @@ impl<'a> Verdict<'a> {
             for part in transaction.parts.iter().filter(|_| is_commit) {
                 if transaction.is_rolled_back {
                     changes[part.log].aborted.extend(part.marker.map(|marker| marker.offset));
-                    self.summarize(transaction.producer_id, part, &mut rolled_back);
+                    self.summarize(transaction, part, &mut rolled_back);
                 } else if part.marker.is_none() {
                     changes[part.log].committed.insert(transaction.producer_id);
                 }
@@ -151,6 +151,7 @@ impl<'a> Verdict<'a> {
             if let Some(scan) = log.scan.filter(|_| drops_commits) {
                 changes.dropped.clone_from(&scan.late_commits.offsets);
                 rolled_back.groups.extend(scan.late_commits.groups.iter().cloned());
+                rolled_back.last_time = rolled_back.last_time.max(scan.late_commits.last_time);
             }
         }
         (changes, rolled_back)
@@ -204,19 +205,19 @@ impl<'a> Verdict<'a> {
         for marker in &producer.markers {
             let part = Part { log, marker: Some(marker), records: marker.records.as_ref() };
             let place = take_match(&mut waiting, marker, marker_time)
-                .filter(|place| *place >= next && (candidates[*place].1.is_commit || !marker.is_commit));
+                .filter(|place| *place >= next && candidates[*place].1.may_have(marker, self.horizon));
 
             if let Some(place) = place {
                 self.transactions[candidates[place].0].parts.push(part);
                 next = place + 1;
             }
 
-            // The coordinator's backup reaches this transaction, so it was compaction that removed the decisions of the
-            // earlier ones.
-            if place.is_some() || self.is_decision_covered(producer_id, marker.time) {
+            // Where the coordinator's backup reaches a transaction, it was compaction that removed any earlier decision.
+            let is_after_last_state = self.is_after_last_state(producer_id, marker.time, marker_time);
+            if place.is_some() || (!is_after_last_state && self.is_decision_covered(producer_id, marker.time)) {
                 undecided.clear();
-            } else if marker.is_commit && part.records.is_some() && self.horizon.is_uncertain(marker.time) {
-                undecided.push(part);
+            } else if marker.is_commit && (is_after_last_state || self.horizon.is_uncertain(marker.time)) {
+                undecided.extend(part.records.map(|_| part));
             }
         }
 
@@ -251,6 +252,18 @@ impl<'a> Verdict<'a> {
         }
     }
 
+    /// Whether the coordinator's backup ends with an open transaction of the producer, and the marker is from after
+    /// that. Its prepare record was then still being replicated, however old it is.
+    fn is_after_last_state(&self, producer_id: ProducerId, time: WallMillis, marker_time: MarkerTime) -> bool {
+        let coordinator = self.coordinators.get(&producer_id);
+        let ongoing = coordinator.and_then(|(id, log)| self.logs[*log].scan?.decisions.ongoing.get(*id));
+        let is_later = |ongoing: &WallMillis| match marker_time {
+            MarkerTime::Decision => *ongoing <= time,
+            MarkerTime::Unknown => self.horizon.covers(time, *ongoing),
+        };
+        ongoing.is_some_and(is_later) && !self.horizon.is_from_wrong_clock(time)
+    }
+
     /// Whether the backup of the producer's coordinator reaches this time. That of an unknown producer may be any.
     fn is_decision_covered(&self, producer_id: ProducerId, time: WallMillis) -> bool {
         let until = self.coordinators.get(&producer_id).and_then(|(_, log)| self.logs[*log].complete_until);
@@ -281,8 +294,11 @@ impl<'a> Verdict<'a> {
         let is_covered =
             |log: usize| self.logs[log].complete_until.is_none_or(|until| self.horizon.covers(until, decision.time));
 
+        // An earlier restore may have aborted it in the logs that have been backed up since.
+        let is_aborted = |part: &Part| part.records.is_some() && part.marker.is_some_and(|marker| !marker.is_commit);
+
         let mut logs = decision.partitions.iter().filter_map(|name| self.indexes.get(name));
-        logs.all(|log| has_marker(*log) || is_covered(*log))
+        logs.all(|log| has_marker(*log) || is_covered(*log)) && !parts.iter().any(is_aborted)
     }
 
     /// Whether it follows an undone transaction of its producer or its group, or has consumed what is not restored.
@@ -324,7 +340,11 @@ impl<'a> Verdict<'a> {
         }
     }
 
-    fn summarize(&self, producer_id: ProducerId, part: &Part, rolled_back: &mut RolledBack) {
+    fn summarize(&self, transaction: &Transaction, part: &Part, rolled_back: &mut RolledBack) {
+        let time = transaction.decision.map(|decision| decision.time).or(part.marker.map(|marker| marker.time));
+        rolled_back.last_time = rolled_back.last_time.max(time);
+
+        let producer_id = transaction.producer_id;
         let id = self.coordinators.get(&producer_id).map(|(id, _)| (*id).to_owned());
         rolled_back.transactional_ids.insert(id.unwrap_or_else(|| format!("(producer id {})", producer_id.0)));
 
