@@ -106,7 +106,9 @@ def test_missing_keys_are_a_problem_and_a_replaced_key_is_found(start, provider,
 @pytest.mark.parametrize("is_required", [False, True])
 def test_an_unverified_address_names_nobody_on_any_listener(start, provider, front, is_required):
     settings = {"sasl.oauthbearer.jwks.endpoint.url": provider.url, "hanzo.oauth.proxy": front.url}
-    settings |= {"sasl.oauthbearer.sub.claim.name": "email", "hanzo.oauth.require.verified.email": str(is_required).lower()}
+    settings["sasl.oauthbearer.sub.claim.name"] = "email"
+    if not is_required:
+        settings["hanzo.oauth.require.verified.email"] = "false"
     broker = start(settings)
     verified, silent, unverified = (provider.token(email="a@example.com", **it) for it in CLAIMS)
     wait_for(lambda: accepts(broker, verified), SECONDS, "the keys are read")
@@ -115,6 +117,9 @@ def test_an_unverified_address_names_nobody_on_any_listener(start, provider, fro
         assert accepts(broker, token) == expected
         assert Rest(broker.registry, {"Authorization": f"Bearer {token}"}).ask("GET", "/subjects")[0] == (200 if expected else 401)
     assert ("set hanzo.oauth.require.verified.email=true" in broker.log_file.read_text()) != is_required
+    if is_required:
+        remedy = "email_verified is missing; have the provider send it, or set hanzo.oauth.require.verified.email=false"
+        wait_for(lambda: remedy in broker.log_file.read_text(), SECONDS, "the refusal names the remedy")
 
 
 def test_an_invented_salt_looks_like_those_of_kafkas_tool(start, provider):

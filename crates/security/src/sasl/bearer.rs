@@ -62,6 +62,8 @@ pub enum BearerError {
     Audience,
     /// Anybody could have claimed the user's name.
     UnverifiedEmail,
+    /// It does not say whether the address that names the user is verified.
+    NoEmailVerifiedClaim,
     /// It is meant for the provider alone, and is valid for much longer than an access token.
     RefreshToken,
     /// The provider refers to the groups instead of listing them.
@@ -84,6 +86,10 @@ impl fmt::Display for BearerError {
             BearerError::Issuer => f.write_str("it is from an unexpected issuer"),
             BearerError::Audience => f.write_str("it is for another audience"),
             BearerError::UnverifiedEmail => f.write_str("the identity provider has not verified the email address"),
+            BearerError::NoEmailVerifiedClaim => f.write_str(
+                "claim email_verified is missing; have the provider send it, or set hanzo.oauth.require.verified.email=false if \
+                 users cannot choose their address",
+            ),
             BearerError::RefreshToken => f.write_str("it is a refresh token; use the access token"),
             BearerError::GroupOverage => f.write_str(
                 "the identity provider left the user's groups out, as Entra ID does above 200 (group overage); configure it to \
@@ -193,11 +199,16 @@ impl BearerPolicy {
     }
 
     pub(crate) fn check_email(&self, claims: &Map<String, Value>) -> Result<(), BearerError> {
-        let is_verified = match claims.get("email_verified") {
-            None | Some(Value::Null) => !self.requires_verified_email,
-            Some(value) => value == true || value == "true",
-        };
-        if is_verified || self.user_claim != "email" { Ok(()) } else { Err(BearerError::UnverifiedEmail) }
+        if self.user_claim != "email" {
+            return Ok(());
+        }
+
+        match claims.get("email_verified") {
+            None | Some(Value::Null) if self.requires_verified_email => Err(BearerError::NoEmailVerifiedClaim),
+            None | Some(Value::Null) => Ok(()),
+            Some(value) if value == true || value == "true" => Ok(()),
+            Some(_) => Err(BearerError::UnverifiedEmail),
+        }
     }
 
     /// As Kafka: none of them is empty, and none is there twice.

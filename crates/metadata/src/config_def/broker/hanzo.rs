@@ -243,7 +243,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The HTTP proxy for requests to the identity provider, such as http://proxy:3128.")
         .note("Without it no proxy is used, whatever the environment says."),
-    boolean("hanzo.oauth.require.verified.email", "false")
+    boolean("hanzo.oauth.require.verified.email", "true")
         .honoured()
         .doc("Whether a token needs email_verified: true, where email is the user claim.")
         .note("Some providers omit that claim for an address that is not verified."),
