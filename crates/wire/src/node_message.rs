@@ -213,6 +213,8 @@ kinds! {
     102 DeclaredAcls: Broker, DescribeCluster, Apply;
     /// The names of the PLAIN users in a broker's JAAS configuration.
     103 JaasUsers: Broker, DescribeCluster, Apply;
+    /// The salts of a user's stored SCRAM credentials, for a command that sets its password. The request has the user's name.
+    106 ScramSalts: Any, AlterCluster, Apply;
     /// Starts, promotes or demotes mirror topics, for the mirror coordinator.
     110 MirrorChange: Broker, AlterCluster, Apply;
     /// The state of all mirrors, for the mirror coordinator.

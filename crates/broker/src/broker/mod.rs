@@ -5,6 +5,7 @@ mod change;
 mod give_up;
 mod names;
 mod producer_ids;
+mod revocation;
 mod step_aside;
 
 use std::collections::BTreeSet;

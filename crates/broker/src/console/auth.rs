@@ -25,6 +25,7 @@ use crate::http::access::{self, HttpAccess};
 use crate::monitoring::reports::Viewer;
 use crate::net::{ListenerTls, Session};
 use crate::security::authorization::NOT_LOADED;
+use crate::security::credentials::strongest_stored;
 
 /// A session expires this long after its login, however much it is used.
 const SESSION_MAX_MS: i64 = 12 * 60 * 60 * 1000;
@@ -135,7 +136,10 @@ impl ConsoleAuthenticator {
         }
         self.sessions.renew(&id, &stored);
         // ACLs apply to the address of this request, not to that of the login.
-        let visit = self.visit(self.access.session_of(caller.peer, principal), host, true);
+        let mut session = self.access.session_of(caller.peer, principal);
+        // A download outlasts this check, and ends with that credential.
+        session.credential = strongest_stored(&self.broker.image(), session.principal.name());
+        let visit = self.visit(session, host, true);
         let notice = (scope == Scope::Local && !self.broker.controller.is_alone()).then(|| self.local_notice());
         Some(visit.map(|visit| Visit { form_key: token.form_key(), notice, ..visit }))
     }

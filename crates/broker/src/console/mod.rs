@@ -73,6 +73,11 @@ impl Console for Pages {
     }
 
     fn denied(&self, right: Right<'_>) -> Option<String> {
+        // A download calls this before each piece, long after its login.
+        if matches!(right, Right::Messages(_)) && self.broker.is_revoked(&self.session) {
+            return Some(format!("The password of {} was changed or deleted.", self.session.principal));
+        }
+
         let (operation, kind, name) = match right {
             Right::Topic(name) => (Operation::Describe, ResourceType::Topic, name),
             Right::Messages(name) => (Operation::Read, ResourceType::Topic, name),

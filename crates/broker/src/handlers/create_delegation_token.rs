@@ -73,6 +73,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     Pending::later(async move {
         let refused = |error: ErrorCode| CreateDelegationTokenResponse { error_code: error.code(), ..answer.clone() };
         responder.respond(&match broker.change(&session, Command::CreateDelegationToken(command)).await {
+            // The password changed before the token existed, so that change has not removed it. Its secret stays here.
+            Ok(_) if broker.is_revoked(&session) => refused(ErrorCode::DelegationTokenRequestNotAllowed),
             Ok(Reply::CreateDelegationToken(Ok(record))) => CreateDelegationTokenResponse {
                 issue_timestamp_ms: record.issue_timestamp,
                 expiry_timestamp_ms: record.expiration_timestamp,

@@ -173,6 +173,10 @@ impl Service for Broker {
         exchange.step(message, &Context { users: &users, nonce, salt_key: self.credentials.salt_key(), now })
     }
 
+    fn must_close(&self, session: &Session, client_id: &str) -> bool {
+        self.is_revoked(session) && !self.is_node_connection(session, client_id)
+    }
+
     fn authentication_failed(&self, listener: &str, peer: SocketAddr, mechanism: &str, reason: &str) {
         self.audit.authentication_failed(listener, peer, mechanism, reason);
     }

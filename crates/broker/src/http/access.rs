@@ -15,7 +15,7 @@ use stream_metadata::SecurityProtocol;
 use stream_security::acl::Operation;
 use stream_security::sasl::Mechanism;
 use stream_security::sasl::scram::ScramMechanism;
-use stream_security::sasl::server::{Users, VerifiedPasswords};
+use stream_security::sasl::server::{Login, LoginCredential, Users, VerifiedPasswords};
 use stream_security::{Principal, Secret};
 use stream_types::WallMillis;
 use stream_types::panics::isolated_fn;
@@ -32,6 +32,9 @@ const CHECKS_MAX: usize = 1;
 
 const NEEDS_TLS: &str = "passwords and tokens from other machines require TLS: hanzo.http.listener=https://HOST:PORT, or \
      hanzo.http.metrics.auth=open";
+
+/// For a request whose password was revoked while its body arrived, or while it waited.
+pub(crate) const REVOKED: &str = "the password of this request is no longer valid";
 
 /// What requests are decided by.
 #[derive(Debug)]
@@ -59,6 +62,13 @@ struct Known {
     principal: Principal,
     /// When what they showed ends.
     ends: Option<WallMillis>,
+    credential: Option<Arc<LoginCredential>>,
+}
+
+impl From<Login> for Known {
+    fn from(login: Login) -> Known {
+        Known { principal: Principal::user(&login.user), ends: login.expires, credential: login.credential }
+    }
 }
 
 /// Somebody who did not prove who they are.
@@ -167,7 +177,9 @@ impl HttpAccess {
     ) -> Option<(Session, Option<WallMillis>)> {
         let peer = caller.peer;
         match self.identify(broker, caller, checks).await {
-            Ok(known) => known.map(|Known { principal, ends }| (self.session_of(peer, principal), ends)),
+            Ok(known) => known.map(|Known { principal, ends, credential }| {
+                (Session { credential, ..self.session_of(peer, principal) }, ends)
+            }),
             Err(failure) => {
                 broker.audit.authentication_failed(&self.listener.name, peer, failure.scheme, &failure.reason);
                 broker.metrics.authenticated(failure.mechanism, false);
@@ -184,7 +196,7 @@ impl HttpAccess {
             number: 0,
             opened: stream_types::Monotonic::default(),
             principal,
-            by_token: false,
+            credential: None,
             closer: Closer::default(),
             channel_throttle: ChannelThrottle::default(),
             visit: Visit::default(),
@@ -195,12 +207,10 @@ impl HttpAccess {
         self.listener.sasl.as_ref().is_some_and(|sasl| sasl.bearer.is_some())
     }
 
-    fn remembered(&self, broker: &Broker, user: &str, password: &[u8]) -> Option<Principal> {
+    fn remembered(&self, broker: &Broker, user: &str, password: &[u8]) -> Option<Login> {
         let image = broker.image();
         let users = broker.credentials.users(self.listener.sasl.as_ref()?, &image);
-        self.verified
-            .find(user, password, &users, broker.credentials.salt_key())
-            .map(|login| Principal::user(&login.user))
+        self.verified.find(user, password, &users, broker.credentials.salt_key())
     }
 
     /// Who it is; none for who shows nothing.
@@ -212,9 +222,9 @@ impl HttpAccess {
     ) -> Result<Option<Known>, Failure> {
         match caller.credentials {
             Some(Credentials::Basic { user, password }) => {
-                if let Some(principal) = self.remembered(broker, &user, &password) {
+                if let Some(login) = self.remembered(broker, &user, &password) {
                     broker.metrics.authenticated(Some(Mechanism::Plain), true);
-                    return Ok(Some(Known { principal, ends: None }));
+                    return Ok(Some(Known::from(login)));
                 }
                 let (broker, listener) = (Arc::clone(broker), Arc::clone(&self.listener));
                 let verified = Arc::clone(&self.verified);
@@ -230,7 +240,7 @@ impl HttpAccess {
                         .inspect(|_| broker.metrics.authenticated(Some(Mechanism::Plain), true))
                 }));
                 let login = checked.await.unwrap_or_else(|error| Err(error.to_string())).map_err(failure)?;
-                Ok(Some(Known { principal: Principal::user(&login.user), ends: login.expires }))
+                Ok(Some(Known::from(login)))
             }
             Some(Credentials::Bearer(token)) => {
                 let failure = |reason| Failure { mechanism: Some(Mechanism::OAuthBearer), scheme: "Bearer", reason };
@@ -239,7 +249,8 @@ impl HttpAccess {
                 let users = broker.credentials.users(sasl, &image);
                 let login = users.bearer(&token, broker.clock.wall()).map_err(failure)?;
                 broker.metrics.authenticated(Some(Mechanism::OAuthBearer), true);
-                Ok(Some(Known { principal: Principal::member(&login.user, login.groups), ends: Some(login.expires) }))
+                let principal = Principal::member(&login.user, login.groups);
+                Ok(Some(Known { principal, ends: Some(login.expires), credential: None }))
             }
             Some(Credentials::Malformed) => {
                 let reason = "the Authorization header cannot be read".to_owned();
@@ -247,7 +258,7 @@ impl HttpAccess {
             }
             None => match (&self.listener.tls, &caller.certificate) {
                 (Some(tls), Some(certificate)) => match tls.principal_of(certificate) {
-                    Ok(principal) => Ok(Some(Known { principal, ends: None })),
+                    Ok(principal) => Ok(Some(Known { principal, ends: None, credential: None })),
                     Err(reason) => Err(Failure { mechanism: None, scheme: "TLS", reason }),
                 },
                 _ => Ok(None),

@@ -9,6 +9,7 @@ use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 use stream_types::{ErrorCode, Uuid, limits};
 
+use super::access::REVOKED;
 use crate::broker::Broker;
 use crate::features::share::http::{AcknowledgeRequest, AcquireRequest, Receipt, new_owner};
 use crate::net::Session;
@@ -18,6 +19,14 @@ use crate::security::audit::AccessKind;
 pub(super) const CLIENT_ID: &str = "rest";
 /// Of the records in one response, unless the first is larger.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+
+/// Checks that the caller's password has not been revoked since the request's login.
+pub(super) fn check_credential(broker: &Broker, session: &Session) -> Result<(), Refusal> {
+    if broker.is_revoked(session) {
+        return Err(Refusal::unauthenticated(REVOKED, false));
+    }
+    Ok(())
+}
 
 /// Checks that the caller may read the group and the topic, and finds the topic's id.
 pub(super) fn admit(
@@ -47,6 +56,9 @@ pub(super) async fn serve(
     (name, topic_id): (QueueName, Uuid),
     request: QueueRequest,
 ) -> Result<QueueResponse, Refusal> {
+    // The body may have taken a minute.
+    check_credential(broker, session)?;
+
     let (action, receipts, delay_ms, reason) = match request {
         QueueRequest::Acquire { records_max, wait } => {
             return acquire(broker, session, (name, topic_id), records_max, wait).await;
@@ -99,7 +111,8 @@ async fn acquire(
         ),
         error => Refusal::new(503, format!("no leader of the topic {topic} can deliver records: {error}")),
     })?;
-    // Read may have been revoked during the wait.
+    // The password or Read may have been revoked during the wait.
+    check_credential(broker, session)?;
     admit(broker, session, &QueueName { group: group.clone(), topic })?;
     let records = acquired.map(|acquired| acquired.send()).unwrap_or_default();
     charge(records.iter().map(|record| record.get().len()).sum());

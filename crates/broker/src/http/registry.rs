@@ -15,6 +15,7 @@ use stream_schema::registry::{RegistryError, Request};
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 
+use super::access::REVOKED;
 use super::login::{HttpLogin, LoginError};
 use crate::broker::Broker;
 use crate::features::registry::RegistryUser;
@@ -127,7 +128,12 @@ impl RegistrySession for Authenticated {
     }
 
     fn execute(&self, request: Request) -> Pin<Box<dyn Future<Output = Result<Value, RegistryRefusal>> + Send + '_>> {
-        Box::pin(async move { execute(&self.broker, &self.session, request).await.map_err(RegistryRefusal::Refused) })
+        Box::pin(async move {
+            if self.broker.is_revoked(&self.session) {
+                return Err(RegistryRefusal::Refused(RegistryError::new(401, REVOKED)));
+            }
+            execute(&self.broker, &self.session, request).await.map_err(RegistryRefusal::Refused)
+        })
     }
 }
 

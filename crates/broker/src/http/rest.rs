@@ -65,6 +65,7 @@ impl RestBackend for Backend {
     }
 
     fn admit(&self, session: &Session, topic: &str) -> Result<Uuid, Refusal> {
+        queues::check_credential(&self.broker, session)?;
         if !self.broker.may(session, Operation::Write, ResourceType::Topic, topic) {
             return Err(Refusal::forbidden(format!("{} may not Write the topic {topic}", session.principal)));
         }

@@ -275,7 +275,7 @@ impl Authentication {
                 self.unauthenticated = None;
                 self.stage = Stage::Complete;
                 session.principal = principal;
-                session.by_token = login.by_delegation_token;
+                session.credential = login.credential;
                 Outcome::Complete { message, lifetime_millis: lifetime.unwrap_or_default().as_millis() as i64 }
             }
         }
@@ -342,7 +342,7 @@ mod tests {
             user: "u".to_owned(),
             groups: None,
             expires: expires.map(WallMillis),
-            by_delegation_token: false,
+            credential: None,
         };
         let seconds = |seconds| Some(Duration::from_secs(seconds));
         assert_eq!(lifetime(&login(None), None, 0), None);

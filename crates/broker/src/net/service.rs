@@ -41,6 +41,9 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// Evaluates the next message of a SASL exchange.
     fn sasl_step(&self, sasl: &ListenerSasl, exchange: &mut Exchange, message: &[u8]) -> Step;
 
+    /// Whether the connection has to end, because the credential of its login is revoked.
+    fn must_close(&self, session: &Session, client_id: &str) -> bool;
+
     /// Reports a failed authentication. `reason` contains no credentials.
     fn authentication_failed(&self, listener: &str, peer: SocketAddr, mechanism: &str, reason: &str);
 

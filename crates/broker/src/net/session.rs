@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use stream_config::ListenerSasl;
 use stream_metadata::SecurityProtocol;
 use stream_security::Principal;
+use stream_security::sasl::server::LoginCredential;
 use stream_types::Monotonic;
 use tokio::sync::Notify;
 
@@ -45,8 +46,8 @@ pub(crate) struct Session {
     pub(crate) opened: Monotonic,
     /// The authenticated principal.
     pub(crate) principal: Principal,
-    /// Whether the client authenticated with a delegation token.
-    pub(crate) by_token: bool,
+    /// What verified the login, if a change of the metadata can revoke that.
+    pub(crate) credential: Option<Arc<LoginCredential>>,
     /// Closes the connection from another task.
     pub(crate) closer: Closer,
     /// Mutes the connection when its client exceeds a quota.

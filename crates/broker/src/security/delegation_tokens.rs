@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_metadata::{MetadataImage, SecurityProtocol};
 use stream_security::sasl::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism};
-use stream_security::sasl::server::{TokenLogin, made_up_salt};
+use stream_security::sasl::server::{LoginCredential, TokenLogin, made_up_salt};
 use stream_security::tokens::{token_password, token_secret};
 use stream_security::{Principal, Secret, same_secret};
 use stream_types::{ErrorCode, WallMillis};
@@ -40,8 +40,9 @@ impl DelegationTokens {
     /// Whether a connection may ask for tokens: it has logged in, and not with a token.
     pub(crate) fn may_ask(&self, session: &Session) -> bool {
         let anonymous = session.principal == Principal::anonymous();
+        let is_by_token = matches!(session.credential.as_deref(), Some(LoginCredential::DelegationToken(_)));
         match session.listener.protocol {
-            _ if session.by_token => false,
+            _ if is_by_token => false,
             SecurityProtocol::Plaintext => false,
             SecurityProtocol::Ssl => !anonymous,
             SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,

@@ -145,7 +145,7 @@ impl Envelope {
             number: 0,
             opened: peer.opened,
             principal: Principal::decode(&caller.principal).ok_or_else(malformed)?,
-            by_token: false,
+            credential: None,
             // The caller's quota and errors must not pause or close the peer's connection.
             closer: Closer::default(),
             channel_throttle: ChannelThrottle::default(),

@@ -183,10 +183,12 @@ impl<B: RestBackend> Service<B> {
         let topic = topic_of(&head.method, head.uri.path())?;
         let format = format_of(&head.headers)?;
         let session = self.authenticate(&head.headers, peer).await?;
-        let topic_id = self.backend.admit(&session, topic)?;
+        self.backend.admit(&session, topic)?;
         let mut charge = self.memory.charge();
         let body = read(body, BODY_BYTES_MAX, &mut charge).await?;
         let records = self.decode(format, body, &mut charge).await?;
+        // Again, because the body may have taken a minute, and the password may be revoked by now.
+        let topic_id = self.backend.admit(&session, topic)?;
         let (writer, charge) = (self.writer(&session, peer.address.ip(), topic_id), Arc::new(charge));
         let written = writer.write(topic, records, &charge, Instant::now() + Rest::COMMIT_WAIT_MAX).await;
         let outcomes = written.map_err(|error| Refusal::of_write(topic, &error))?;

@@ -170,7 +170,7 @@ impl Download {
         let (console, topic, query) = (Arc::clone(&self.console), self.topic.clone(), self.query.clone());
         let scan = spawn_blocking(isolated_fn(move || {
             let _permit = permit;
-            // An ACL may have changed since the previous piece.
+            // An ACL or the password may have changed since the previous piece.
             if let Some(why) = console.denied(Right::Messages(&topic)) {
                 return Err(why);
             }

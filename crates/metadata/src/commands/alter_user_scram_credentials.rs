@@ -2,6 +2,7 @@
 //!
 //! - The outcome is one for each user: whatever is wrong with one of its changes, none of them is made.
 //! - A user may have a credential for each mechanism; each may be changed once in a request.
+//! - Removing or replacing a credential also removes the user's delegation tokens and console sessions, in the same entry.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -107,10 +108,38 @@ impl Controller {
             (user.to_owned(), outcome)
         });
         let users = users.collect();
+
+        // `expected_salts` comes only with the removal of a declared password's stored copy, and that password stays valid.
+        if command.expected_salts.is_none() {
+            let principals = self.revoked_principals(&records);
+            records.extend(self.removals_of_tokens(&principals));
+            records.extend(self.removals_of_sessions(&principals));
+        }
+
         if !records.is_empty() {
             records.extend(staged_users::on_credentials_changed(&self.image, command.anonymous_listeners.as_deref()));
         }
         Decision { records, reply: AlterUserScramCredentialsReply { users } }
+    }
+
+    /// The users, as `User:name`, who lose a credential by these records. Writing the same one again revokes nothing.
+    fn revoked_principals(&self, records: &[MetadataRecord]) -> HashSet<String> {
+        let mut principals = HashSet::new();
+        for record in records {
+            let user = match record {
+                MetadataRecord::RemoveUserScramCredential(removed) => &removed.name,
+                MetadataRecord::UserScramCredential(new) => {
+                    let old = self.image.security().scram.get(&(new.name.to_string(), new.mechanism));
+                    if old.is_none_or(|old| old.stored_key == new.stored_key) {
+                        continue;
+                    }
+                    &new.name
+                }
+                _ => continue,
+            };
+            principals.insert(format!("User:{user}"));
+        }
+        principals
     }
 
     fn check_deletion(&self, user: &str, mechanism: i8, salts: Option<&[Bytes]>) -> Result<(), ApiError> {

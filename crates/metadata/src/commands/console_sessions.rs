@@ -4,6 +4,8 @@
 //! - Renewing never brings back a session that has ended.
 //! - A login removes expired sessions, and those that exceed the limits, least recently used first.
 
+use std::collections::HashSet;
+
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::{ConsoleSessionRecord, RemoveConsoleSessionRecord};
 use stream_types::Now;
@@ -82,6 +84,12 @@ impl Controller {
             AlterConsoleSession::End { id } => sessions.contains_key(id).then(|| removal(id)).into_iter().collect(),
         };
         Decision { records, reply: Ok(()) }
+    }
+
+    /// Ends the sessions of these principals. Their digests alone would fit again if the old credential came back.
+    pub(super) fn removals_of_sessions(&self, principals: &HashSet<String>) -> Vec<MetadataRecord> {
+        let sessions = self.image.security().console_sessions.iter();
+        sessions.filter(|(_, session)| principals.contains(&session.principal)).map(|(id, _)| removal(id)).collect()
     }
 
     /// The ids that have to go before `principal` gets another session.

@@ -4,6 +4,8 @@
 //! - The token's secret is no business of the metadata: it follows from its id and a key that only brokers have.
 //! - Who may ask is decided before, except for what depends on the token itself.
 
+use std::collections::HashSet;
+
 use serde::{Deserialize, Serialize};
 use stream_types::limits::{DELEGATION_TOKENS_MAX, TOKEN_RENEWERS_MAX};
 use stream_types::{ErrorCode, Now, Uuid};
@@ -116,6 +118,17 @@ impl Controller {
         let over = tokens.filter(|record| is_over(record, now.wall.0)).map(|record| record.token_id.to_string());
         let ids: Vec<String> = over.collect();
         Decision { records: ids.iter().map(|id| removed(id)).collect(), reply: ids }
+    }
+
+    /// Removes the tokens that these principals own or have requested: a requester knows the token's secret too.
+    pub(super) fn removals_of_tokens(&self, principals: &HashSet<String>) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for token in self.image.security().tokens.values() {
+            if principals.contains(token.owner.as_str()) || principals.contains(token.requester.as_str()) {
+                records.push(removed(token.token_id.as_str()));
+            }
+        }
+        records
     }
 
     fn token_of(&self, id: &str, principal: &str) -> Result<DelegationTokenRecord, ApiError> {

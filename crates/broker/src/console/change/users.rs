@@ -12,7 +12,7 @@ use crate::console::access::is_super;
 use crate::net::Session;
 
 const DEFAULT_ITERATIONS: NonZeroU32 = NonZeroU32::new(ITERATIONS_MIN).expect("the minimum is positive");
-const SESSIONS_END: &str = "Its console sessions end. Its open connections continue until they authenticate again.";
+const SESSIONS_END: &str = "Its open connections, console sessions and delegation tokens end.";
 
 /// A new user gets every mechanism, and an existing one keeps its mechanisms and iterations.
 pub(super) fn set_password(

@@ -1,4 +1,4 @@
-//! The requests of `cluster status`, `groups describe` and `users list`.
+//! The requests of `cluster status`, `groups describe` and `users`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -86,6 +86,12 @@ fn visible_pending(broker: &Broker, session: &Session, group: &str) -> Option<Ve
 pub(super) fn jaas_users(broker: &Broker) -> Bytes {
     let mechanisms = broker.config.sasl.listeners.values().flat_map(|listener| &listener.mechanisms);
     to_json(&mechanisms.flat_map(|mechanism| mechanism.users.keys()).collect::<BTreeSet<_>>())
+}
+
+/// A salt is no secret: SCRAM sends it to any client that names the user.
+pub(super) fn scram_salts(broker: &Broker, content: &[u8]) -> Result<Bytes, ErrorCode> {
+    let user = resource_name(content)?;
+    Ok(to_json(&broker.credentials.reusable_salts(&broker.image(), user)))
 }
 
 pub(super) fn symptoms(broker: Arc<Broker>, request: &Request, content: &[u8]) -> Pending {

@@ -134,6 +134,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::DeclaredUsers => ready(Ok(broker.credentials.declared_users().encode())),
         MessageKind::DeclaredAcls => ready(Ok(broker.config.declared.acls.encode())),
         MessageKind::JaasUsers => ready(Ok(command_line::jaas_users(&broker))),
+        MessageKind::ScramSalts => ready(command_line::scram_salts(&broker, &content)),
         MessageKind::RedundantCredentials => {
             serve_blocking(broker, request, content, |broker, _: RedundantCredentialsRequest| {
                 Ok(broker.credentials.overrides(&broker.image()).redundant)

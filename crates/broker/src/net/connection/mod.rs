@@ -7,6 +7,7 @@
 mod backpressure;
 mod requests;
 mod responses;
+mod revocation;
 mod small_frames;
 mod timeouts;
 
@@ -87,6 +88,8 @@ struct Connection<S> {
     /// Since when the unsent bytes have waited without progress.
     last_write: Monotonic,
     draining: bool,
+    /// It drains because its credential is revoked.
+    is_revoked: bool,
 }
 
 /// Serves one client until it disconnects, violates the protocol or is evicted, or until the broker stops.
@@ -117,7 +120,7 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
         number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
         opened: now,
         principal,
-        by_token: false,
+        credential: None,
         closer,
         channel_throttle: ChannelThrottle::default(),
         visit: Visit::default(),
@@ -144,6 +147,7 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
         last_activity: now,
         last_write: now,
         draining: false,
+        is_revoked: false,
     };
 
     let reason = connection.run().await;

@@ -19,6 +19,10 @@ impl<S: Service> Connection<S> {
     pub(super) fn dispatch_frames(&mut self) -> Result<(), String> {
         let mut pipeline = None;
         while self.input.buffered() > 0 && self.may_dispatch() {
+            if self.drain_if_revoked() {
+                return Ok(());
+            }
+
             // Decided for each frame, because the previous one may have completed the authentication.
             let mut frame_bytes_max = self.session.listener.frame_bytes_max;
             if self.authentication.is_pending() {

@@ -1,4 +1,4 @@
-//! Closes a connection whose client is idle, has stalled, or does not authenticate in time.
+//! Closes a connection whose client is idle, has stalled, or does not authenticate in time, or has lost its credential.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use crate::net::service::Service;
 
 /// How often a connection checks whether it is idle or stalled.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How often it checks the authentication timeout.
+/// How often it checks the authentication timeout, and how long it drains once a check has found its credential revoked.
 const AUTHENTICATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a client may read nothing of a response while other requests wait for its memory.
 const STALLED_READER_MAX: Duration = Duration::from_secs(5);
 
 impl<S: Service> Connection<S> {
     pub(super) fn check_interval(&self) -> Duration {
-        if self.authentication.is_pending() { AUTHENTICATION_CHECK_INTERVAL } else { CHECK_INTERVAL }
+        if self.authentication.is_pending() || self.is_revoked { AUTHENTICATION_CHECK_INTERVAL } else { CHECK_INTERVAL }
     }
 
     /// The periodic check for an idle or stalled client. An error closes the connection, and has the reason if that
@@ -27,6 +27,12 @@ impl<S: Service> Connection<S> {
         if self.authentication.is_overdue(now) {
             return Err(Some("the client did not authenticate in time".into()));
         }
+
+        // A revoked connection has had its time to drain. Its Fetch could wait for days.
+        if self.is_revoked {
+            return Err(None);
+        }
+        self.drain_if_revoked();
 
         // The socket is not read while a request is blocked, so a disconnect would go unnoticed, and the Fetch before
         // it can wait for days.

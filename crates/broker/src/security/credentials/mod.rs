@@ -5,6 +5,7 @@
 //! users that do not exist are.
 
 mod overrides;
+mod revocation;
 
 use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroU32;
@@ -28,6 +29,7 @@ use crate::security::delegation_tokens::DelegationTokens;
 use crate::stopping::Stopping;
 
 pub(crate) use overrides::{RedundantCredentialsRequest, StoredCredential};
+pub(crate) use revocation::strongest_stored;
 
 /// What the broker knows of its users.
 #[derive(Debug)]
@@ -35,8 +37,8 @@ pub(crate) struct Credentials {
     declared: BTreeMap<String, Secret>,
     /// What SCRAM needs of declared users, for the mechanisms that are enabled.
     derived: HashMap<(ScramMechanism, String), ScramCredential>,
-    /// The stored credential that was last compared with each declared password, and whether they are equal.
-    compared: Mutex<HashMap<(ScramMechanism, String), (ScramCredential, bool)>>,
+    /// For each declared user, the credentials that were last compared with its password, and whether they are of it.
+    compared: Mutex<HashMap<String, Vec<(ScramCredential, bool)>>>,
     salt_key: Secret,
     bearer_keys: BearerKeys,
     /// The numbers of accepted bearer tokens with and without the groups claim.

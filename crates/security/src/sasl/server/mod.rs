@@ -11,6 +11,8 @@ mod scram;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use stream_types::WallMillis;
 
 use super::Mechanism;
@@ -121,8 +123,23 @@ pub struct Login {
     pub groups: Option<Vec<String>>,
     /// When what was shown stops to be valid.
     pub expires: Option<WallMillis>,
-    /// Whether a delegation token was shown.
-    pub by_delegation_token: bool,
+    /// What verified it. `None` for a bearer token or a configured password, which no change of the metadata revokes.
+    pub credential: Option<Arc<LoginCredential>>,
+}
+
+/// The credential that verified a login, and with which the session ends.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LoginCredential {
+    /// The user's SCRAM credential, which may also have verified a plain password.
+    Scram(ScramMechanism, ScramCredential),
+    /// The delegation token with this id.
+    DelegationToken(String),
+}
+
+impl Login {
+    fn by_password(user: &str, credential: Option<LoginCredential>) -> Login {
+        Login { user: user.to_owned(), groups: None, expires: None, credential: credential.map(Arc::new) }
+    }
 }
 
 /// Why somebody is turned away.

@@ -38,8 +38,7 @@ impl OAuthBearer {
             );
             return Err(Refusal::told(Some(&login.user), answer));
         }
-        let login =
-            Login { user: login.user, groups: login.groups, expires: Some(login.expires), by_delegation_token: false };
+        let login = Login { user: login.user, groups: login.groups, expires: Some(login.expires), credential: None };
         Ok(Step::Done(login, Vec::new()))
     }
 }

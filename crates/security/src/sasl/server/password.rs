@@ -8,7 +8,7 @@ use ring::hmac;
 
 use super::plain::is_password;
 use super::scram::decoy;
-use super::{Login, Refusal, Users};
+use super::{Login, LoginCredential, Refusal, Users};
 use crate::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism};
 use crate::secret::{Secret, same_secret};
 
@@ -25,16 +25,16 @@ pub fn check_password(user: &str, password: &[u8], users: &dyn Users, salt_key: 
 ///
 /// It holds a keyed hash of the password together with the user's credentials, so any change of those ends the entry.
 #[derive(Debug, Default)]
-pub struct VerifiedPasswords(Mutex<HashMap<String, hmac::Tag>>);
+pub struct VerifiedPasswords(Mutex<HashMap<String, (hmac::Tag, Login)>>);
 
 impl VerifiedPasswords {
     const USERS_MAX: usize = 10_000;
 
     /// The login, if [`VerifiedPasswords::check`] has accepted this password under the current credentials. Takes microseconds.
     pub fn find(&self, user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> Option<Login> {
-        let known = *self.0.lock().ok()?.get(user)?;
+        let (known, login) = self.0.lock().ok()?.get(user)?.clone();
         let is_same = same_secret(known.as_ref(), fingerprint(user, password, users, salt_key).as_ref());
-        is_same.then(|| Login { user: user.to_owned(), groups: None, expires: None, by_delegation_token: false })
+        is_same.then_some(login)
     }
 
     /// As [`check_password`].
@@ -51,7 +51,7 @@ impl VerifiedPasswords {
             if known.len() >= Self::USERS_MAX {
                 known.clear();
             }
-            known.insert(user.to_owned(), before);
+            known.insert(user.to_owned(), (before, login.clone()));
         }
         Ok(login)
     }
@@ -78,9 +78,8 @@ pub(super) fn check_password_for(
     users: &dyn Users,
     salt_key: &Secret,
 ) -> Result<Login, Refusal> {
-    let login = Login { user: user.to_owned(), groups: None, expires: None, by_delegation_token: false };
     if is_password(users, user, password) {
-        return Ok(login);
+        return Ok(Login::by_password(user, None));
     }
     let mut has_stronger = false;
     for &mechanism in mechanisms.iter().rev() {
@@ -88,7 +87,8 @@ pub(super) fn check_password_for(
         let is_match = is_credential_of(mechanism, stored.as_ref().unwrap_or(&decoy), password);
         // Only the user's strongest credential counts.
         if is_match && stored.is_some() && !has_stronger && !password.is_empty() {
-            return Ok(login);
+            let used = stored.map(|stored| LoginCredential::Scram(mechanism, stored));
+            return Ok(Login::by_password(user, used));
         }
         has_stronger |= stored.is_some();
     }

@@ -37,22 +37,25 @@ pub(super) fn check(message: &[u8], scram: &[ScramMechanism], context: &Context<
     let is_stored_for = |mechanisms: &[ScramMechanism]| {
         users.password(user).is_none() && mechanisms.iter().any(|mechanism| users.scram(*mechanism, user).is_some())
     };
-    // Keys are derived for every name, so that the time does not reveal which users exist.
-    let is_valid = is_password(users, user, password)
-        || (!scram.is_empty()
-            && check_password_for(scram, user, password, users, context.salt_key).is_ok()
-            && is_stored_for(scram));
-    if !is_valid {
+    let login = if is_password(users, user, password) {
+        Some(Login::by_password(user, None))
+    } else if scram.is_empty() {
+        None
+    } else {
+        // Keys are derived for every name, so that the time does not reveal which users exist.
+        let checked = check_password_for(scram, user, password, users, context.salt_key);
+        if is_stored_for(scram) { checked.ok() } else { None }
+    };
+    let Some(login) = login else {
         let mut refusal = Refusal::told(Some(user), "Authentication failed: Invalid username or password".to_owned());
         if is_stored_for(ScramMechanism::ALL) && !is_stored_for(scram) {
             refusal.reason =
                 "PLAIN accepts a SCRAM user only if sasl.enabled.mechanisms has its SCRAM mechanism".to_owned();
         }
         return Err(refusal);
-    }
+    };
     if !authorization_id.is_empty() && authorization_id != user.as_bytes() {
         return Err(Refusal::told(Some(user), OTHER_AUTHORIZATION_ID.to_owned()));
     }
-    let login = Login { user: user.to_owned(), groups: None, expires: None, by_delegation_token: false };
     Ok(Step::Done(login, Vec::new()))
 }

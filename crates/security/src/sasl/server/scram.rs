@@ -10,12 +10,14 @@
 //! The nonce and the channel binding of client-final must be those of this very exchange (CVE-2024-56128). For a user
 //! that does not exist the salt is made from the name, and the proof is checked against a key that nobody has.
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring::hmac;
 use stream_types::WallMillis;
 
-use super::{Context, Login, OTHER_AUTHORIZATION_ID, Refusal, ScramShape, Step, Users};
+use super::{Context, Login, LoginCredential, OTHER_AUTHORIZATION_ID, Refusal, ScramShape, Step, Users};
 use crate::sasl::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism, auth_message, unescape_name, xor};
 use crate::secret::{Secret, same_secret};
 
@@ -98,13 +100,18 @@ impl Scram {
         let nonce = format!("{}{}", first.nonce, STANDARD.encode(context.nonce));
         let salt = STANDARD.encode(&credential.salt);
         let server_first = format!("r={nonce},s={salt},i={}", credential.iterations);
+        let used = if first.by_token {
+            LoginCredential::DelegationToken(first.user.clone())
+        } else {
+            LoginCredential::Scram(self.mechanism, credential.clone())
+        };
         let waiting = Waiting {
             gs2_header: first.gs2_header.to_owned(),
             client_first_bare: first.bare.to_owned(),
             server_first: server_first.clone(),
             nonce,
             user: first.user,
-            login: Login { user: owner, groups: None, expires, by_delegation_token: first.by_token },
+            login: Login { user: owner, groups: None, expires, credential: Some(Arc::new(used)) },
             credential,
             exists,
         };

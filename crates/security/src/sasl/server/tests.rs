@@ -171,7 +171,7 @@ fn a_delegation_token_speaks_for_its_owner_while_it_lasts() {
         user: "owner".to_owned(),
         groups: None,
         expires: Some(WallMillis(NOW.0 + 5)),
-        by_delegation_token: true,
+        credential: Some(Arc::new(LoginCredential::DelegationToken("token-1".to_owned()))),
     };
     assert_eq!(login, expected);
     assert!(matches!(log_in("token-2"), Step::Refused(_)), "it is over");
