@@ -126,7 +126,13 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
     let wanted = &arguments.wanted;
     let client = wanted.connection.client()?;
     let plan = confirmed(&arguments, &client).await?;
-    for (done, change) in plan.changes.iter().enumerate() {
+
+    // Its own user last, because a new password closes this command's connections.
+    let own_user = client.username();
+    let mut ordered: Vec<&Change> = plan.changes.iter().collect();
+    ordered.sort_by_key(|change| change.kind == Kind::Users && own_user.as_ref() == Some(&change.name));
+
+    for (done, change) in ordered.into_iter().enumerate() {
         if let Err(error) = change.work.apply(&client, &change.name).await {
             eprintln!(
                 "hanzo-stream: {done} of {} were made before the next one failed; fix the error and run the same \

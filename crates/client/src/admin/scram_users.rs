@@ -1,5 +1,7 @@
 //! DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554).
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use stream_security::Secret;
 use stream_security::sasl::scram::ScramMechanism;
@@ -11,6 +13,7 @@ use stream_wire::alter_user_scram_credentials::{
 use stream_wire::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResult, UserName,
 };
+use stream_wire::node_message::MessageKind;
 
 use crate::client::{Client, Target};
 use crate::clock::fill_random;
@@ -18,6 +21,8 @@ use crate::error::ClientError;
 
 /// Random bytes that make equal passwords look different.
 const SALT_BYTES: usize = 32;
+/// A shorter salt, which another client chose, is replaced.
+const KEPT_SALT_BYTES_MIN: usize = 16;
 
 /// A user who can log in by SCRAM.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -59,6 +64,9 @@ impl Client {
     /// Gives a user credentials for these mechanisms, in place of those that it has for them. The password itself does
     /// not leave this machine.
     ///
+    /// On hanzo-stream the user keeps its salts. The same password and iterations then give the same credentials, which
+    /// closes no connection.
+    ///
     /// # Errors
     /// Kafka's error, or when no broker answers in time.
     pub async fn set_scram_password(
@@ -68,28 +76,70 @@ impl Client {
         password: &Secret,
         iterations: std::num::NonZeroU32,
     ) -> Result<(), ClientError> {
-        let upsertion = |mechanism: &ScramMechanism| {
-            let mut salt = [0; SALT_BYTES];
-            fill_random(&mut salt);
+        let is_hanzo_stream = self.is_hanzo_stream().await?;
+        let salts = if is_hanzo_stream { Box::pin(self.scram_salts(user)).await? } else { Vec::new() };
+
+        let mut upsertions = Vec::new();
+        for mechanism in distinct(mechanisms) {
+            let kept = salts.iter().find(|(code, salt)| *code == mechanism.code() && salt.len() >= KEPT_SALT_BYTES_MIN);
+            let salt = kept.map_or_else(random_salt, |(_, salt)| salt.clone());
             let salted_password = mechanism.salted_password(password.as_bytes(), &salt, iterations);
-            ScramCredentialUpsertion {
+            upsertions.push(ScramCredentialUpsertion {
                 name: user.into(),
                 mechanism: mechanism.code(),
                 iterations: i32::try_from(iterations.get()).unwrap_or(i32::MAX),
-                salt: Bytes::copy_from_slice(&salt),
+                salt: Bytes::from(salt),
                 salted_password: Bytes::copy_from_slice(salted_password.as_bytes()),
-            }
-        };
-        let upsertions: Vec<ScramCredentialUpsertion> = mechanisms.iter().map(upsertion).collect();
-        // Of several changes to one user in a request Kafka refuses all (DUPLICATE_RESOURCE), so each has its own.
-        for upsertion in upsertions {
-            self.alter_scram(
-                user,
-                AlterUserScramCredentialsRequest { deletions: Vec::new(), upsertions: vec![upsertion] },
-            )
-            .await?;
+            });
+        }
+
+        // One request, because a user who changes its own password can send no second one. Kafka refuses several changes
+        // to one user (DUPLICATE_RESOURCE).
+        let per_request = if is_hanzo_stream { ScramMechanism::ALL.len() } else { 1 };
+        for chunk in upsertions.chunks(per_request) {
+            let request = AlterUserScramCredentialsRequest { deletions: Vec::new(), upsertions: chunk.to_vec() };
+            self.alter_scram(user, request).await?;
         }
         Ok(())
+    }
+
+    /// Removes the credentials that a user has of these mechanisms, and returns their mechanisms.
+    ///
+    /// # Errors
+    /// RESOURCE_NOT_FOUND if it has none; Kafka's other errors; when no broker answers in time.
+    pub async fn delete_scram_credentials(
+        &self,
+        user: &str,
+        mechanisms: &[ScramMechanism],
+    ) -> Result<Vec<ScramMechanism>, ClientError> {
+        let mechanisms = distinct(mechanisms);
+        let is_absent = |error: &ClientError| error.code() == Some(ErrorCode::ResourceNotFound);
+
+        // First in one request, because a user who deletes itself can send no second one. It fails if any is absent.
+        if mechanisms.len() > 1 && self.is_hanzo_stream().await? {
+            let deletion =
+                |mechanism: &ScramMechanism| ScramCredentialDeletion { name: user.into(), mechanism: mechanism.code() };
+            let deletions = mechanisms.iter().map(deletion).collect();
+            match self.alter_scram(user, AlterUserScramCredentialsRequest { deletions, upsertions: Vec::new() }).await {
+                Ok(()) => return Ok(mechanisms),
+                Err(error) if is_absent(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+
+        let mut deleted = Vec::new();
+        let mut absent = None;
+        for mechanism in mechanisms {
+            match self.delete_scram_credential(user, mechanism).await {
+                Ok(()) => deleted.push(mechanism),
+                Err(error) if is_absent(&error) => absent = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        match absent {
+            Some(error) if deleted.is_empty() => Err(error),
+            _ => Ok(deleted),
+        }
     }
 
     /// Takes a user's credential for a mechanism away.
@@ -100,6 +150,30 @@ impl Client {
         let deletion = ScramCredentialDeletion { name: user.into(), mechanism: mechanism.code() };
         self.alter_scram(user, AlterUserScramCredentialsRequest { deletions: vec![deletion], upsertions: Vec::new() })
             .await
+    }
+
+    async fn is_hanzo_stream(&self) -> Result<bool, ClientError> {
+        Ok(self.offered_versions(Target::Any).await?.hanzo_version().is_some())
+    }
+
+    /// The salts of a user's stored credentials, each with its mechanism's code. The previous release reports none.
+    async fn scram_salts(&self, user: &str) -> Result<Vec<(i8, Vec<u8>)>, ClientError> {
+        let mut retry = self.retry();
+        loop {
+            match self.request_scram_salts(user, retry.left()).await {
+                Ok(salts) => return Ok(salts),
+                Err(error) if error.code().is_some() && error.is_unknown_node_message() => return Ok(Vec::new()),
+                Err(error) => retry.after(error).await?,
+            }
+        }
+    }
+
+    async fn request_scram_salts(&self, user: &str, wait: Duration) -> Result<Vec<(i8, Vec<u8>)>, ClientError> {
+        let connection = self.connection(Target::Any, wait).await?;
+        let request = Bytes::copy_from_slice(user.as_bytes());
+        let content = connection.node_message(MessageKind::ScramSalts, request, self.config().request_timeout).await?;
+        serde_json::from_slice(&content)
+            .map_err(|_| ClientError::refused(format!("user '{user}'"), ErrorCode::CorruptMessage))
     }
 
     async fn alter_scram(&self, user: &str, request: AlterUserScramCredentialsRequest) -> Result<(), ClientError> {
@@ -115,6 +189,16 @@ impl Client {
             }
         }
     }
+}
+
+fn distinct(mechanisms: &[ScramMechanism]) -> Vec<ScramMechanism> {
+    ScramMechanism::ALL.iter().copied().filter(|mechanism| mechanisms.contains(mechanism)).collect()
+}
+
+fn random_salt() -> Vec<u8> {
+    let mut salt = [0; SALT_BYTES];
+    fill_random(&mut salt);
+    salt.to_vec()
 }
 
 fn described(result: DescribeUserScramCredentialsResult) -> Result<Option<ScramUser>, ClientError> {
