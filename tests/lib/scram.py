@@ -45,6 +45,26 @@ class Scram:
         return hmac.new(key, message, self.hash_name).digest()
 
 
+class TokenScram(Scram):
+    """The same with a delegation token."""
+
+    @property
+    def first_bare(self) -> str:
+        return f"{super().first_bare},tokenauth=true"
+
+
+def create_token(connection: Connection) -> TokenScram:
+    token = connection.ask("CreateDelegationToken", 2, renewers=[], max_lifetime_ms=-1)
+    assert token.error_code == 0, token
+    return TokenScram(token.token_id, base64.b64encode(token.hmac).decode())
+
+
+def is_accepted(connection: Connection, scram: Scram) -> bool:
+    """Logs in with a whole exchange."""
+    challenge = say(handshake(connection, scram.mechanism), scram.first())
+    return challenge.error_code == 0 and say(connection, scram.final(challenge.auth_bytes.decode())).error_code == 0
+
+
 def handshake(connection: Connection, mechanism: str) -> Connection:
     answer = connection.ask("SaslHandshake", 1, mechanism=mechanism)
     assert answer.error_code == 0, answer

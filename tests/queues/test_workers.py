@@ -127,6 +127,25 @@ def test_records_are_authorized_when_they_are_delivered(deployment, make_queue):
 
 
 @in_cluster
+def test_a_deleted_user_gets_no_records_for_its_waiting_polls(deployment, make_queue):
+    queue, user = make_queue(), "polling"
+    assert deployment.run("users", "create", user, "--password-file", "-", stdin=password(user)).returncode == 0
+    for noun, name in (("group", queue.name), ("topic", queue.topic)):
+        deployment.allow(user, f"--{noun}", name, "--operation", "Read")
+    before = load(deployment, queue)
+    with ThreadPoolExecutor() as pool:
+        poll = pool.submit(Worker(deployment, queue, user).post, "acquire", {"wait_ms": 30_000})
+        fetch = pool.submit(queue.member(user=user).fetch, max_wait_ms=30_000)
+        wait_for(lambda: checks(deployment, queue) >= before + 5, SECONDS, "both wait")
+        deployment.command("users", "delete", user)
+        assert isinstance(fetch.exception(), OSError)
+
+        queue.produce(1)
+        assert poll.result()[0] == 401
+    assert [record["delivery_count"] for record in Worker(deployment, queue).acquire()] == [1]
+
+
+@in_cluster
 def test_a_changed_password_is_not_remembered(deployment, make_queue):
     queue, user = make_queue(), "leaving"
     assert deployment.run("users", "create", user, "--password-file", "-", stdin=password(user)).returncode == 0

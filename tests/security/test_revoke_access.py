@@ -1,6 +1,5 @@
 """The commands of "Revoke access" in docs/security.md, as they stand there, against clients that are connected."""
 
-import base64
 import json
 import re
 import shlex
@@ -13,18 +12,12 @@ from lib.broker import REPOSITORY
 from lib.produce import produce
 from lib.production import ProductionCluster, password
 from lib.proxy import Visitor
-from lib.scram import Scram, handshake, say
+from lib.scram import Scram, TokenScram, create_token, is_accepted
 from lib.wire import Connection
 
 PAGE = (REPOSITORY / "docs/security.md").read_text()
 USER = "reports"
 TOKEN_KEY = "delegation.token.secret.key"
-
-
-class TokenScram(Scram):
-    @property
-    def first_bare(self) -> str:
-        return f"{super().first_bare},tokenauth=true"
 
 
 class Clients:
@@ -37,13 +30,10 @@ class Clients:
     def log_in(self, scram: Scram | None = None) -> Connection | None:
         scram = scram or Scram(USER, password(USER))
         connection = self.stack.enter_context(Connection(self.cluster.brokers[4].bootstrap, 60, self.cluster.tls))
-        challenge = say(handshake(connection, scram.mechanism), scram.first())
-        is_accepted = challenge.error_code == 0 and say(connection, scram.final(challenge.auth_bytes.decode())).error_code == 0
-        return connection if is_accepted else None
+        return connection if is_accepted(connection, scram) else None
 
     def token(self) -> TokenScram:
-        token = self.log_in().ask("CreateDelegationToken", 2, renewers=[], max_lifetime_ms=-1)
-        return TokenScram(token.token_id, base64.b64encode(token.hmac).decode())
+        return create_token(self.log_in())
 
     def console(self):
         """Logs in, and returns a function that tells whether the session can see `orders`."""
@@ -99,32 +89,29 @@ def start(own_production, tmp_path, monkeypatch):
         yield start
 
 
-@pytest.mark.parametrize("steps", ["the manual's", "the warning's"])
-def test_a_stored_user_with_a_token_and_a_console_session(start, steps):
+def test_a_stored_user_with_a_token_and_a_console_session(start):
     cluster, clients = start()
     cluster.allow(USER, "--producer", "--topic", "orders")
-    connections = [clients.log_in(), clients.log_in(clients.token())]
+    token = clients.token()
+    connections = [clients.log_in(), clients.log_in(token)]
     sees_orders = clients.console()
-    assert sees_orders()
+    assert [*map(can_write, connections), sees_orders()] == [True] * 3
 
-    remove, delete = commands("Revoke access")
-    if steps == "the warning's":
-        remove = shlex.split(re.search(r"open connections .*: hanzo-stream (.*) --bootstrap-server=", run(cluster, delete))[1])
-        assert not sees_orders()
-    assert list(map(can_write, connections)) == [True, True]
+    delete, remove = commands("Revoke access")
+    assert run(cluster, delete) == ""
+    assert [*map(can_write, connections), sees_orders()] == [False] * 3
+    assert (clients.log_in(), clients.log_in(token)) == (None, None)
 
     assert run(cluster, remove) == ""
-    assert [*map(can_write, connections), sees_orders()] == [False] * 3
-    assert "acls remove" not in run(cluster, delete)
-    assert clients.log_in() is None
+    assert USER not in cluster.command("acls", "list")
 
 
 def test_rights_that_the_user_shares_with_others(start):
     cluster, clients = start()
     cluster.allow("*", "--producer", "--topic", "orders")
     connections = [clients.log_in(), clients.log_in(clients.token())]
-    for command in commands("Revoke access"):
-        run(cluster, command)
+    _, remove = commands("Revoke access")
+    run(cluster, remove)
     assert list(map(can_write, connections)) == [True, True]
 
     run(cluster, *commands("Rights that others have too"))
@@ -140,10 +127,14 @@ def test_a_leaked_password_and_the_tokens_made_with_it(start, tmp_path):
     (tmp_path / "new.password").write_text("a-new-password")
     run(cluster, *commands("A leaked password"))
     assert (clients.log_in(), sees_orders()) == (None, False)
-    assert list(map(can_write, [thief, clients.log_in(token)])) == [True, True]
+    assert (can_write(thief), clients.log_in(token)) == (False, None)
+
+    owner = clients.log_in(Scram(USER, "a-new-password"))
+    new_token = create_token(owner)
+    assert list(map(can_write, [owner, clients.log_in(new_token)])) == [True, True]
 
     restart_all(cluster, {TOKEN_KEY: "second-key-of-tokens"})
-    assert (can_write(thief), clients.log_in(token)) == (False, None)
+    assert (clients.log_in(token), clients.log_in(new_token)) == (None, None)
     assert can_write(clients.log_in(Scram(USER, "a-new-password")))
 
 
@@ -159,7 +150,7 @@ def test_a_declared_user(start, tmp_path):
     listed = json.loads(cluster.command("users", "list", USER, "--output=json", "--include-declared"))
     assert listed == [{"name": USER, "credentials": [], "declared": True}]
 
-    remove, delete = commands("Revoke access")
+    delete, remove = commands("Revoke access")
     for command in ([word for word in remove if word != "--yes"], remove):
         assert re.search("next restart .* hanzo.catalog.file", run(cluster, command))
     assert not can_write(connection)
@@ -168,6 +159,13 @@ def test_a_declared_user(start, tmp_path):
         assert re.search("can still log in .* restart", warning)
     cluster.brokers[1].stop()
     cluster.start(1)
+    assert can_write(connection)
+
+    # Another stored password overrides the declared one for SCRAM.
+    assert cluster.run("users", "create", USER, "--password-file", "-", stdin="a-new-password").returncode == 0
+    assert not can_write(connection)
+    run(cluster, delete)
+    connection = clients.log_in()
     assert can_write(connection)
 
     catalog.write_text("credentials: []")
@@ -180,18 +178,18 @@ def test_a_super_user(start):
     others = "User:controller;User:admin"
     cluster, clients = start({"super.users": f"{others};User:{USER}"})
     connection, token = clients.log_in(), clients.token()
-    for command in commands("Revoke access") + commands("Rights that others have too"):
-        run(cluster, command)
+    run(cluster, *commands("Rights that others have too"))
     assert can_write(connection)
 
-    restart_all(cluster, {"super.users": others})
-    assert (can_write(connection), clients.log_in(), can_write(clients.log_in(token))) == (False, None, False)
+    delete, _ = commands("Revoke access")
+    run(cluster, delete)
+    assert (can_write(connection), clients.log_in(), clients.log_in(token)) == (False, None, None)
 
 
 def test_where_resources_without_acls_are_open(start):
     cluster, clients = start({"allow.everyone.if.no.acl.found": "true"})
     allow, deny = commands("If resources without ACLs are open")
-    remove, delete = commands("Revoke access")
+    delete, remove = commands("Revoke access")
     with cluster.connect(user="alice") as other:
         connections = [clients.log_in(), other]
         cluster.allow(USER, "--producer", "--topic", "orders")
@@ -204,7 +202,6 @@ def test_where_resources_without_acls_are_open(start):
         assert list(map(can_write, connections)) == [False, True]
 
     cluster.command("acls", "remove", "--topic", "orders", "--yes")
-    assert re.search("restart the brokers .* leave its ACLs", run(cluster, delete))
     assert can_write(connections[0])
-    restart_all(cluster)
+    run(cluster, delete)
     assert (can_write(connections[0]), clients.log_in()) == (False, None)
