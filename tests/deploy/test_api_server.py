@@ -45,6 +45,7 @@ def test_every_manifest_is_valid_and_restricted(kube, tmp_path):
         "diagnosticMode.enabled=true,persistence.existingClaim=data,podSecurityContext.runAsUser=null",
         "replicaCount=3,clusterId=a,rack.topologyKey=zone,capture.enabled=true,capture.tokens.a=1,rest.enabled=true,"
         "listeners.client.protocol=SASL_SSL,sasl.client.users={a},sasl.existingSecret=a,tls.existingSecret=a,image.pullSecrets={a},"
+        "sasl.everyUserIsAdmin=true,"
         "metrics.serviceMonitor.enabled=true,objectStore.url=s3://a,objectStore.existingSecret=a,tolerations[0].operator=Exists",
     ):
         objects += yaml.safe_load_all(kube.output(f"helm template orders deploy/helm/hanzo-stream --set '{values}'"))

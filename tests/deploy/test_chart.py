@@ -15,7 +15,7 @@ VERSION = str(kubernetes_validate.latest_version())
 HELM = TOOLS / "kubernetes/bin/helm"
 SECURED = [
     "listeners.client.protocol=SASL_SSL", "sasl.client.users={billing,etl}", "sasl.existingSecret=logins", "tls.existingSecret=broker-tls",
-    "persistence.existingClaim=data-kafka-0",
+    "sasl.everyUserIsAdmin=true", "persistence.existingClaim=data-kafka-0",
 ]  # fmt: skip
 
 

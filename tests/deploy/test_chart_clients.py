@@ -7,7 +7,7 @@ import pytest
 from lib.chart import install, refusal
 from lib.manifests import documented, only
 
-EXTRA = "--set listeners.extra.protocol=SASL_PLAINTEXT,sasl.client.users={a},sasl.existingSecret=logins"
+EXTRA = "--set listeners.extra.protocol=SASL_PLAINTEXT,sasl.client.users={a},sasl.existingSecret=logins,sasl.everyUserIsAdmin=true"
 OPEN = "other namespaces connect without authentication"
 
 

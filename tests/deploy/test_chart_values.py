@@ -11,6 +11,8 @@ from lib.manifests import container, documented, environment, only
 
 USERS = "--set sasl.client.users={a},sasl.existingSecret=logins"
 TLS = "--set tls.existingSecret=tls"
+ADMINS = "--set sasl.everyUserIsAdmin=true"
+AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 SSL = f"{TLS} --set listeners.client.protocol=SSL"
 SASL_PLAINTEXT = f"{USERS} --set listeners.client.protocol=SASL_PLAINTEXT"
 SASL_SSL = f"{USERS} {TLS} --set listeners.client.protocol=SASL_SSL"
@@ -70,6 +72,46 @@ MET = {
 
 @pytest.mark.parametrize("flags", MET.values(), ids=MET)
 def test_values_that_leave_nothing_unmet_still_render(flags):
+    install(f"{flags} {ADMINS}" if "SASL" in flags else flags)
+
+
+NO_AUTHORIZER = {
+    "client": SASL_SSL,
+    "extra": EXTRA,
+    "external": f"{USERS} {TLS} --set externalAccess.enabled=true,externalAccess.service.loadBalancerNames={{a.example}}",
+    "own protocols": MET["own protocols"],
+    "reused values": f"{SASL_PLAINTEXT} --set sasl.everyUserIsAdmin=null",
+    "ignored Bitnami value": f"{SASL_PLAINTEXT} --set authorizerClassName={AUTHORIZER}",
+    "emptied": f"{SASL_PLAINTEXT} {variable('KAFKA_AUTHORIZER_CLASS_NAME', AUTHORIZER)} {config({'authorizer.class.name': ''})}",
+}
+
+
+@pytest.mark.parametrize("flags", NO_AUTHORIZER.values(), ids=NO_AUTHORIZER)
+def test_sasl_without_an_authorizer_is_refused(flags):
+    assert "SASL without an authorizer" in refusal(flags)
+
+
+def test_both_ways_of_the_refusal_render():
+    message = refusal(SASL_SSL)
+
+    keys = dict(re.findall(r"^ +([a-z.]+): (\S+)$", message, re.MULTILINE))
+    assert keys == {"authorizer.class.name": AUTHORIZER, "super.users": "User:a;User:inter_broker_user;User:controller_user"}
+    assert f"authorizer.class.name={AUTHORIZER}" in container(install(f"{SASL_SSL} {config(keys)}")[0])["args"]
+
+    value = re.search(r"set (sasl\.\w+=true)", message).group(1)
+    assert "WARNING" not in install(f"{SASL_SSL} --set {value}")[1]
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        f"{SASL_SSL} {variable('KAFKA_CFG_AUTHORIZER_CLASS_NAME', AUTHORIZER)}",
+        f"{SASL_SSL} --set useBitnamiConfig=true,authorizerClassName={AUTHORIZER}",
+        variable("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", "$(KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP)"),
+    ],
+    ids=["variable", "Bitnami value", "no SASL"],
+)
+def test_other_sources_of_an_authorizer_count_and_only_sasl_needs_one(flags):
     install(flags)
 
 
@@ -99,6 +141,7 @@ def test_the_move_to_sasl_renders_and_warns_until_the_open_listener_is_closed():
         ('tolerations=["a"]', "tolerations[0] must be a map"),
         ('rest.enabled="false"', "rest.enabled must be true or false"),
         ('externalAccess.enabled="false"', "externalAccess.enabled must be true or false"),
+        ('sasl.everyUserIsAdmin="false"', "sasl.everyUserIsAdmin must be true or false"),
         ('minReadySeconds="30s"', "minReadySeconds must be a number"),
         ('persistence.size={"a":1}', "persistence.size must be a single value"),
     ],

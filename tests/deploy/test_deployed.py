@@ -217,7 +217,7 @@ def install(protocol: str, values: str) -> tuple[list[dict], str]:
     """The chart's objects and its notes."""
     values += f",listeners.client.protocol={protocol},metrics.serviceMonitor.enabled=true"
     if "SASL" in protocol:
-        values += ",sasl.client.users={billing,etl},sasl.existingSecret=logins"
+        values += ",sasl.client.users={billing,etl},sasl.existingSecret=logins,sasl.everyUserIsAdmin=true"
     if "SSL" in protocol:
         values += ",tls.existingSecret=tls"
     return chart.install(f"--set {values}")

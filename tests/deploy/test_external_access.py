@@ -14,7 +14,7 @@ from lib.manifests import container, environment, manual_values, only, transcrip
 from lib.outside import Outside, admitted_from, external_services
 from lib.pods import admitted_ports, secret, tls_secret
 
-SECRETS = "--set sasl.client.users={billing},sasl.existingSecret=logins,tls.existingSecret=tls"
+SECRETS = "--set sasl.client.users={billing},sasl.existingSecret=logins,sasl.everyUserIsAdmin=true,tls.existingSecret=tls"
 ENABLED = f"{SECRETS} --set externalAccess.enabled=true"
 SERVICE = "--set externalAccess.service"
 NAMED = f"{ENABLED} {SERVICE}.loadBalancerNames={{a.example}}"

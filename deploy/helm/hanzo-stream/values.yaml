@@ -129,6 +129,9 @@ sasl:
   # Its key client-passwords has the passwords of client.users in the same order, separated by commas.
   # Several replicas also need the two keys named by passwordKey.
   existingSecret: ""
+  # SASL needs authorizer.class.name and super.users under config, as in values-production.yaml. Or set this to run without an
+  # authorizer: every user, even that of Prometheus, may then do everything. It has no effect beside an authorizer.
+  everyUserIsAdmin: false
 
 tls:
   # Its key tls-combined.pem has the private key and the certificates, as cert-manager's CombinedPEM, and ca.crt the CA's certificate.

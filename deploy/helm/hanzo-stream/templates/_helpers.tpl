@@ -158,6 +158,7 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- end }}
 {{- include "hanzo-stream.validateExternal" . }}
 {{- include "hanzo-stream.validateSecurity" . }}
+{{- include "hanzo-stream.validateAuthorizer" . }}
 {{- end }}
 
 {{/* Takes the context and a map of further labels. The chart's own labels win. */}}

@@ -162,6 +162,28 @@ Without a listener's name, any listener may provide it. Values that this chart d
 {{- end }}
 {{- end }}
 
+{{/* Without an authorizer every user may do everything, so the values must choose. It reads only values, as Argo CD sees no release. */}}
+{{- define "hanzo-stream.validateAuthorizer" -}}
+{{- $sasl := .Values.sasl | default dict }}
+{{- $settings := include "hanzo-stream.settings" . | fromYaml }}
+{{- $protocols := include "hanzo-stream.served" . }}
+{{- $map := dig "listener.security.protocol.map" "value" "" $settings }}
+{{- /* For a reference, the served protocols are only assumed. */}}
+{{- if contains "$" $map }}{{ $protocols = print (include "hanzo-stream.protocols" .) (upper $map) }}{{ end }}
+{{- $authorizer := dig "authorizer.class.name" "value" "" $settings }}
+{{- /* An empty value in config overrides a variable too. */}}
+{{- $authorizer = dig "authorizer.class.name" $authorizer (.Values.config | default dict) | default "" | toString | trim }}
+{{- if and (contains "SASL" $protocols) (not $authorizer) (not $sasl.everyUserIsAdmin) }}
+{{- $users := list (($sasl.client).users | default (list "admin") | first) ($sasl.interbroker).user ($sasl.controller).user }}
+{{- $lines := list "SASL without an authorizer lets every user do everything, such as delete topics. Choose one:" }}
+{{- $lines = append $lines "- To enforce ACLs, put these under config, with your administrator as the first super user. Other users then need ACLs (docs/security.md#authorization-and-acls)." }}
+{{- $lines = append $lines "    authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer" }}
+{{- $lines = append $lines (print "    super.users: User:" (compact $users | uniq | join ";User:")) }}
+{{- $lines = append $lines "- To let every user do everything, set sasl.everyUserIsAdmin=true. That leaves a running release as it is." }}
+{{- fail (join "\n" $lines) }}
+{{- end }}
+{{- end }}
+
 {{/* A warning, or empty: a listener does not authenticate, although other namespaces are admitted or another listener does. */}}
 {{- define "hanzo-stream.openListeners" -}}
 {{- $served := include "hanzo-stream.served" . | fromYaml }}

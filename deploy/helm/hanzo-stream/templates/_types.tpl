@@ -17,7 +17,7 @@ list: [rack.names, sasl.client.users, externalAccess.service.loadBalancerNames, 
 switch: [pdb.create, capture.enabled, rest.enabled, objectStore.continuousBackup, objectStore.tieredStorage, diagnosticMode.enabled,
   objectStore.restoreIfEmpty, networkPolicy.enabled, metrics.serviceMonitor.enabled]
 boolean: [useBitnamiConfig, podSecurityContext.enabled, containerSecurityContext.enabled, externalAccess.enabled,
-  metrics.prometheusRule.enabled]
+  metrics.prometheusRule.enabled, sasl.everyUserIsAdmin]
 port: [listeners.client.containerPort, listeners.controller.containerPort, listeners.extra.clientPort, listeners.extra.controllerPort,
   listeners.external.containerPort, externalAccess.service.ports.external]
 number: [replicaCount, scaleDownFrom, minReadySeconds, terminationGracePeriodSeconds, capture.trustedProxies, objectStore.backupIntervalMs]

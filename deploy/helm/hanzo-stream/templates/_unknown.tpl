@@ -19,7 +19,7 @@ externalAccess.: [enabled, service]
 externalAccess.service.: [type, ports, loadBalancerNames, loadBalancerIPs, loadBalancerSourceRanges, loadBalancerClass,
   loadBalancerAnnotations, annotations, nodePorts, domain, externalTrafficPolicy]
 externalAccess.service.ports.: [external]
-sasl.: [client, interbroker, controller, extraUsers, existingSecret]
+sasl.: [client, interbroker, controller, extraUsers, existingSecret, everyUserIsAdmin]
 sasl.client.: [users]
 sasl.interbroker.: [user, passwordKey]
 sasl.controller.: [user, passwordKey]
