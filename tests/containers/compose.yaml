@@ -3,7 +3,7 @@ services:
   kafka:
     image: hanzoai/stream:8.0.500
     command: [bash, -c, "[[ -x /etc/confluent/docker/run ]] && exec /etc/confluent/docker/run"]
-    ports: ["19092:19092"]
+    ports: ["127.0.0.1:19092:19092"]
     environment:
       KAFKA_NODE_ID: 1
       KAFKA_PROCESS_ROLES: broker,controller

@@ -75,6 +75,7 @@ def test_the_manuals_command_runs_a_broker_with_a_volume(containers):
     [run] = documented("Docker", "containers")
     containers.output(run)
     wait_for(lambda: containers.run("echo kept | kcat -P -b 127.0.0.1:9092 -t orders").returncode == 0, 120, "it takes records")
+    assert containers.output("docker port kafka 9092").split() == ["127.0.0.1:9092"]
     containers.output(f"docker stop kafka && docker rm kafka && {run}")
     containers.output("docker exec kafka cub kafka-ready -b localhost:9092 1 120")
     assert containers.output("docker exec kafka hanzo-stream consume orders --from-beginning -n 1") == "kept\n"

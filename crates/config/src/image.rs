@@ -24,7 +24,7 @@ pub(super) fn mounted_config() -> Option<PathBuf> {
     MOUNTED.iter().map(PathBuf::from).find(|path| is_here() && path.is_file())
 }
 
-/// Listens where `docker run -p 9092:9092` leads to: on the container's every interface, known to clients of the machine as localhost.
+/// Listens where a port that Docker publishes leads to: on the container's every interface, known to clients of the machine as localhost.
 pub(super) fn infer_listeners(settings: &mut Settings, machine: &Machine) {
     let is_given =
         ["listeners", "advertised.listeners", "process.roles"].iter().any(|key| settings.text(key).is_some());
