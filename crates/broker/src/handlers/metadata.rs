@@ -165,6 +165,8 @@ fn new_topic(broker: &Broker, name: &str) -> NewTopic {
         OFFSETS_TOPIC => InternalTopic::Offsets.settings(broker),
         TRANSACTIONS_TOPIC => InternalTopic::Transactions.settings(broker),
         SHARE_STATE_TOPIC => InternalTopic::ShareState.settings(broker),
+        // A consumer may request it before the first event has created it.
+        name if broker.config.audit_topic.as_deref() == Some(name) => InternalTopic::Audit(name).settings(broker),
         name => broker.default_topic(name),
     }
 }

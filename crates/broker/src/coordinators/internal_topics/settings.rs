@@ -12,6 +12,8 @@ use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS
 
 /// Room for the headers that a dead letter has in addition to its record (bytes).
 const DEAD_LETTER_HEADERS_BYTES: i32 = 64 * 1024;
+/// 90 days, as the standard keeps its audit log.
+const AUDIT_RETENTION_MS: i64 = 90 * 24 * 60 * 60 * 1000;
 
 /// As Kafka creates it.
 pub(super) fn offsets(context: &Context) -> NewTopic {
@@ -52,7 +54,10 @@ pub(super) fn schemas(context: &Context) -> NewTopic {
 }
 
 pub(super) fn audit(context: &Context, name: &str) -> NewTopic {
-    let configs = vec![("cleanup.policy".to_owned(), Some("delete".to_owned()))];
+    let configs = vec![
+        ("cleanup.policy".to_owned(), Some("delete".to_owned())),
+        ("retention.ms".to_owned(), Some(AUDIT_RETENTION_MS.to_string())),
+    ];
     NewTopic { configs, partition_count: 1, ..context.default_topic(name) }
 }
 
