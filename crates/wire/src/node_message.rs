@@ -215,6 +215,8 @@ kinds! {
     103 JaasUsers: Broker, DescribeCluster, Apply;
     /// The salts of a user's stored SCRAM credentials, for a command that sets its password. The request has the user's name.
     106 ScramSalts: Any, AlterCluster, Apply;
+    /// Whether stored SCRAM credentials are of the sender's passwords. It tests guesses, so it needs the right to replace them.
+    107 ComparePasswords: Broker, AlterCluster, Apply;
     /// Starts, promotes or demotes mirror topics, for the mirror coordinator.
     110 MirrorChange: Broker, AlterCluster, Apply;
     /// The state of all mirrors, for the mirror coordinator.

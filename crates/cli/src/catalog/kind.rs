@@ -74,7 +74,7 @@ impl Context<'_> {
 pub(super) struct Wishes {
     /// Replicas of every topic in place of what the file says.
     pub(super) replication: Option<u16>,
-    /// Whether users who exist get their passwords again.
+    /// Whether stored passwords are replaced if they differ, or cannot be compared.
     pub(super) set_passwords: bool,
     /// Whether `--only` names what is compared, so that leaving it out would be wrong.
     pub(super) is_named: bool,
@@ -90,6 +90,8 @@ pub(super) struct Comparison {
     pub(super) notes: Vec<String>,
     /// Whether the notes list rights of the file's users that it does not grant.
     pub(super) has_extra_rights: bool,
+    /// Whether the notes list users whose passwords may differ from the file's.
+    pub(super) has_unknown_passwords: bool,
 }
 
 impl Kind {
@@ -133,7 +135,7 @@ impl Kind {
 impl Work {
     /// Whether it needs passwords, which those who only look may not have.
     pub(super) fn needs_secrets(&self) -> bool {
-        matches!(self, Work::User(_))
+        matches!(self, Work::User(users::UserWork::Set { .. }))
     }
 
     /// Asks the cluster whether it would do it, as far as it can be asked; false if it is no longer what has to be done.
@@ -142,7 +144,7 @@ impl Work {
             Work::Schema(work) => work.check(name).map(|()| true),
             Work::Topic(work) => work.check(client, name).await,
             Work::Group(work) => work.check(client, name).await.map(|()| true),
-            Work::User(work) => work.check().map(|()| true),
+            Work::User(work) => work.check(name).map(|()| true),
             _ => Ok(true),
         }
     }

@@ -52,7 +52,7 @@ struct WantedArguments {
     /// Override the replication factor of every topic
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(i16::MAX)))]
     replication: Option<u16>,
-    /// Reset the passwords of existing users; stored passwords cannot be compared
+    /// Replace the stored passwords that differ from the file's, or that cannot be compared
     #[arg(long)]
     set_passwords: bool,
     /// Only show the changes, as `plan` always does
@@ -223,6 +223,7 @@ struct Plan {
     undeclared: Vec<Change>,
     notes: Vec<String>,
     has_extra_rights: bool,
+    has_unknown_passwords: bool,
     declares_nothing: bool,
 }
 
@@ -260,10 +261,11 @@ impl Plan {
                 }
                 continue;
             }
-            let Comparison { changes, notes, has_extra_rights } = Box::pin(kind.compare(&context)).await?;
-            found.changes.extend(changes);
-            found.notes.extend(notes);
-            found.has_extra_rights |= has_extra_rights;
+            let compared = Box::pin(kind.compare(&context)).await?;
+            found.changes.extend(compared.changes);
+            found.notes.extend(compared.notes);
+            found.has_extra_rights |= compared.has_extra_rights;
+            found.has_unknown_passwords |= compared.has_unknown_passwords;
         }
         let skips_schemas = wanted.only.contains(&Kind::Topics) && !wanted.only.contains(&Kind::Schemas);
         let is_created =
@@ -281,8 +283,9 @@ impl Plan {
             found.changes.into_iter().partition(|change| change.is_undeclared && !wanted.prune);
         // What is new is there before anything is taken away.
         changes.sort_by_key(|change| change.action == Action::Delete);
-        let Comparison { notes, has_extra_rights, .. } = found;
-        Ok(Plan { changes, undeclared, notes, has_extra_rights, declares_nothing: catalog.is_empty() })
+        let Comparison { notes, has_extra_rights, has_unknown_passwords, .. } = found;
+        let declares_nothing = catalog.is_empty();
+        Ok(Plan { changes, undeclared, notes, has_extra_rights, has_unknown_passwords, declares_nothing })
     }
 
     /// Whether confirming this plan also confirms the one of `now`. If not, it says why.
@@ -333,6 +336,9 @@ impl Plan {
             return format!(
                 "nothing to do, but the users of {file} keep rights that it does not grant: see the notes\n"
             );
+        }
+        if self.has_unknown_passwords {
+            return format!("nothing to do, but not every password of {file} was compared: see the notes\n");
         }
         if self.declares_nothing {
             return format!("nothing to do, because {file} is empty: is it the right file?\n");

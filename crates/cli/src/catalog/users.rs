@@ -1,13 +1,17 @@
-//! Users of `credentials` with a password: they log in by SCRAM. What a cluster keeps of a password tells nobody whether it is the same.
+//! Users of `credentials` with a password: they log in by SCRAM.
+//!
+//! Only `--set-passwords` changes the password of a user that exists. The stored one may have replaced a leaked one that the file still has.
 //!
 //! A user that the brokers declare gets no credential, because that would override later changes of its password.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use stream_catalog::{Credential, PasswordSource};
 use stream_client::placeholders::left_over;
 use stream_client::{Client, ScramUser, text_file};
 use stream_security::Secret;
+use stream_security::acl::Operation;
 use stream_security::sasl::scram::{ITERATIONS_MIN, ScramMechanism};
 use stream_types::ErrorCode;
 
@@ -20,8 +24,12 @@ use crate::error::{CliError, Tried};
 /// Most bytes of a file with a password.
 const PASSWORD_BYTES_MAX: u64 = 64 * 1024;
 
-const SAME_PASSWORD: &str =
-    "1 user already has a password, which cannot be compared with the declared one; --set-passwords resets it";
+const UNREADABLE: &str = "the declared password cannot be read";
+const DENIED: &str = "that needs Alter on the cluster";
+const UNSUPPORTED: &str = "the broker cannot do that; --set-passwords replaces them without a comparison";
+
+/// For each existing user with a declared password: the mechanisms that have another one, or why that is unknown.
+type Compared = BTreeMap<String, Result<Vec<ScramMechanism>, &'static str>>;
 
 /// What is done to a user.
 #[derive(Clone, PartialEq, Debug)]
@@ -31,6 +39,8 @@ pub(super) enum UserWork {
         password: Result<Secret, String>,
         mechanisms: Vec<ScramMechanism>,
     },
+    /// The stored password differs, and `--set-passwords` was not given.
+    Refuse,
     Delete,
 }
 
@@ -49,7 +59,9 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     for credential in credentials.iter_mut().filter(|credential| on_brokers.contains(&credential.username)) {
         skipped.extend(credential.password.take().map(|_| credential.username.clone()));
     }
-    let mut comparison = differences(&credentials, &found, context.wishes.set_passwords, own_user.as_deref(), password);
+    let compared = compare_passwords(context, &credentials, &found).await?;
+    let set_passwords = context.wishes.set_passwords;
+    let mut comparison = differences(&credentials, &found, &compared, set_passwords, own_user.as_deref(), password);
 
     if comparison.changes.iter().any(|change| change.is_undeclared) {
         let of_nodes = needed::users(context, &mut comparison.notes).await?;
@@ -65,29 +77,87 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     if !skipped.is_empty() {
         let users = skipped.join(", ");
         comparison.notes.push(format!("no password is stored for users that the brokers declare themselves: {users}"));
+        comparison.has_unknown_passwords = true;
     }
     Ok(comparison)
+}
+
+async fn compare_passwords(
+    context: &Context<'_>,
+    declared: &[Credential],
+    found: &[ScramUser],
+) -> Result<Compared, CliError> {
+    let mut compared = Compared::new();
+    let mut passwords = Vec::new();
+    for credential in declared {
+        let Some(source) = &credential.password else { continue };
+        let Some(user) = found.iter().find(|user| user.name == credential.username) else { continue };
+        if let Ok(secret) = password(context, source) {
+            passwords.push((user.name.clone(), secret));
+        } else {
+            compared.insert(user.name.clone(), Err(UNREADABLE));
+        }
+    }
+    if passwords.is_empty() {
+        return Ok(compared);
+    }
+
+    // The broker would audit a denial for each `plan` of a user who may only read.
+    let differing = if context.client.may_on_cluster(Operation::Alter).await == Some(false) {
+        Err(DENIED)
+    } else {
+        let differing = context.client.differing_credentials(&passwords).await;
+        differing.tried(|| "comparing passwords".to_owned())?.ok_or(UNSUPPORTED)
+    };
+
+    for (name, _) in passwords {
+        let mechanisms = match &differing {
+            Ok(all) => Ok(all.iter().filter(|(user, _)| *user == name).map(|(_, mechanism)| *mechanism).collect()),
+            Err(reason) => Err(*reason),
+        };
+        compared.insert(name, mechanisms);
+    }
+    Ok(compared)
 }
 
 fn differences(
     declared: &[Credential],
     found: &[ScramUser],
+    compared: &Compared,
     set_passwords: bool,
     own_user: Option<&str>,
     password: impl Fn(&Credential, &PasswordSource) -> Result<Secret, String>,
 ) -> Comparison {
     let mut comparison = Comparison::default();
-    let mut not_compared = 0;
+    let mut not_compared = BTreeMap::<&str, Vec<&str>>::new();
     for credential in declared {
         let Some(source) = &credential.password else { continue };
+
+        // Both exits also skip a mechanism that the user lacks: adding it would make the file's password valid.
+        let differing: &[ScramMechanism] = match compared.get(&credential.username) {
+            None => &[],
+            Some(Ok(differing)) => differing,
+            Some(Err(_)) if set_passwords => ScramMechanism::ALL,
+            Some(Err(reason)) => {
+                not_compared.entry(*reason).or_default().push(&credential.username);
+                continue;
+            }
+        };
+        if !differing.is_empty() && !set_passwords {
+            let mut change =
+                Change::new(Kind::Users, Action::Alter, &credential.username, Work::User(UserWork::Refuse));
+            change.differences.push(Difference::new("password", None::<&str>, Some("differs")));
+            comparison.changes.push(change);
+            continue;
+        }
+
         let user = found.iter().find(|user| user.name == credential.username);
         let has = |mechanism: &ScramMechanism| {
             user.is_some_and(|user| user.credentials.iter().any(|(name, _)| name == mechanism.name()))
         };
         let mechanisms: Vec<ScramMechanism> =
-            ScramMechanism::ALL.iter().copied().filter(|mechanism| set_passwords || !has(mechanism)).collect();
+            ScramMechanism::ALL.iter().copied().filter(|it| differing.contains(it) || !has(it)).collect();
         if mechanisms.is_empty() {
-            not_compared += 1;
             continue;
         }
         let password = password(credential, source);
@@ -100,13 +170,12 @@ fn differences(
         change.differences.push(difference);
         comparison.changes.push(change);
     }
-    match not_compared {
-        0 => {}
-        1 => comparison.notes.push(SAME_PASSWORD.to_owned()),
-        count => comparison.notes.push(format!(
-            "{count} users already have passwords, which cannot be compared with the declared ones; --set-passwords resets them"
-        )),
+
+    for (reason, users) in not_compared {
+        comparison.notes.push(format!("the passwords of {} were not compared: {reason}", users.join(", ")));
+        comparison.has_unknown_passwords = true;
     }
+
     for user in found.iter().filter(|user| declared.iter().all(|credential| credential.username != user.name)) {
         if own_user == Some(&user.name) {
             comparison.notes.push(format!(
@@ -145,12 +214,21 @@ fn password(context: &Context<'_>, source: &PasswordSource) -> Result<Secret, St
     }
 }
 
+fn refusal(name: &str) -> CliError {
+    CliError::refused(
+        format!("comparing the password of user '{name}'"),
+        "the cluster has another one; nothing was changed: correct the declared password if it is outdated, or replace \
+         the cluster's with --set-passwords",
+    )
+}
+
 impl UserWork {
-    pub(super) fn check(&self) -> Result<(), CliError> {
+    pub(super) fn check(&self, name: &str) -> Result<(), CliError> {
         match self {
             UserWork::Set { password: Err(problem), .. } => Err(CliError::usage(format!(
                 "{problem}; nothing was changed: set it, or leave users out with --only schemas,topics,groups,quotas (and acls, with an authorizer)"
             ))),
+            UserWork::Refuse => Err(refusal(name)),
             _ => Ok(()),
         }
     }
@@ -163,6 +241,7 @@ impl UserWork {
                 let set = client.set_scram_password(name, mechanisms, password, iterations).await;
                 set.tried(|| format!("setting the password of user '{name}'"))
             }
+            UserWork::Refuse => Err(refusal(name)),
             UserWork::Delete => {
                 for mechanism in ScramMechanism::ALL {
                     match client.delete_scram_credential(name, *mechanism).await {
@@ -182,7 +261,16 @@ mod tests {
 
     use super::*;
 
-    fn check(found: &[(&str, &[&str])], set_passwords: bool, expected: &[&str]) {
+    const BOTH: &[&str] = &["SCRAM-SHA-256", "SCRAM-SHA-512"];
+    const NEW_EVE: &str = "+ user eve: password for SCRAM-SHA-256 and SCRAM-SHA-512";
+
+    /// `ada` is the result of comparing her password. That of any other user is equal.
+    fn check(
+        found: &[(&str, &[&str])],
+        ada: Result<Vec<ScramMechanism>, &'static str>,
+        set_passwords: bool,
+        expected: &[&str],
+    ) {
         let text =
             "credentials: [{username: ada, password_env: A}, {username: eve, password_env: E}, {username: token}]";
         let catalog = Catalog::parse(text).expect("a catalog");
@@ -191,8 +279,10 @@ mod tests {
             credentials: mechanisms.iter().map(|mechanism| ((*mechanism).to_owned(), 4096)).collect(),
         };
         let found: Vec<ScramUser> = found.iter().map(user).collect();
+        let mut compared: Compared = found.iter().map(|user| (user.name.clone(), Ok(Vec::new()))).collect();
+        compared.insert("ada".to_owned(), ada);
         let password = |_: &Credential, _: &PasswordSource| Ok(Secret::new("hunter2".to_owned()));
-        let comparison = differences(&catalog.credentials, &found, set_passwords, Some("admin"), password);
+        let comparison = differences(&catalog.credentials, &found, &compared, set_passwords, Some("admin"), password);
         assert!(!format!("{comparison:?}").contains("hunter2"));
         let first = |change: &Change| change.text().lines().next().unwrap_or_default().to_owned();
         assert_eq!(comparison.changes.iter().map(first).chain(comparison.notes).collect::<Vec<_>>(), expected);
@@ -200,16 +290,31 @@ mod tests {
 
     #[test]
     fn users_are_compared_by_what_can_be_seen() {
-        let both: &[&str] = &["SCRAM-SHA-256", "SCRAM-SHA-512"];
-        let of_eve = "+ user eve: password for SCRAM-SHA-256 and SCRAM-SHA-512";
-        check(&[("ada", both)], false, &[of_eve, SAME_PASSWORD]);
+        check(&[("ada", BOTH)], Ok(Vec::new()), false, &[NEW_EVE]);
         // Somebody was interrupted between the two.
-        check(&[("ada", &both[..1]), ("eve", both)], false, &["~ user ada: password for SCRAM-SHA-512", SAME_PASSWORD]);
-        let ada = "~ user ada: password for SCRAM-SHA-256 and SCRAM-SHA-512";
-        check(&[("ada", both)], true, &[ada, of_eve]);
+        check(
+            &[("ada", &BOTH[..1]), ("eve", BOTH)],
+            Ok(Vec::new()),
+            false,
+            &["~ user ada: password for SCRAM-SHA-512"],
+        );
         let stays = "user admin is not declared, and is kept because this command authenticates as it";
-        let others: &[(&str, &[&str])] = &[("ada", both), ("admin", both), ("eve", both), ("old", both)];
-        let two = "2 users already have passwords, which cannot be compared with the declared ones; --set-passwords resets them";
-        check(others, false, &["- user old", two, stays]);
+        let others: &[(&str, &[&str])] = &[("ada", BOTH), ("admin", BOTH), ("eve", BOTH), ("old", BOTH)];
+        check(others, Ok(Vec::new()), false, &["- user old", stays]);
+    }
+
+    #[test]
+    fn only_set_passwords_replaces_a_password_and_only_one_that_may_differ() {
+        let found: &[(&str, &[&str])] = &[("ada", &BOTH[..1]), ("eve", BOTH)];
+        let replaced = "~ user ada: password for SCRAM-SHA-256 and SCRAM-SHA-512";
+        check(found, Ok(vec![ScramMechanism::Sha256]), false, &["~ user ada: password differs"]);
+        check(found, Ok(vec![ScramMechanism::Sha256]), true, &[replaced]);
+
+        let note = "the passwords of ada were not compared: that needs Alter on the cluster";
+        check(found, Err(DENIED), false, &[note]);
+        check(found, Err(UNSUPPORTED), true, &[replaced]);
+
+        let one = "~ user ada: password for SCRAM-SHA-512";
+        check(&[("ada", BOTH)], Ok(vec![ScramMechanism::Sha512]), true, &[one, NEW_EVE]);
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod api_versions;
 mod authorized_operations;
 pub(crate) mod backups;
 pub(crate) mod client_quotas;
+pub(crate) mod compare_passwords;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
 mod declarations;

@@ -98,6 +98,11 @@ impl ScramMechanism {
         Secret::new(digest::digest(self.digest_algorithm(), client_key).as_ref())
     }
 
+    /// Identifies a credential by its stored key. Unlike that key, it does not turn an overheard proof into a login.
+    pub fn fingerprint(self, stored_key: &[u8]) -> Vec<u8> {
+        digest::digest(self.digest_algorithm(), stored_key).as_ref().to_vec()
+    }
+
     /// The key that the server signs with.
     pub fn server_key(self, salted_password: &Secret) -> Secret {
         Secret::new(self.hmac(salted_password.as_bytes(), b"Server Key"))

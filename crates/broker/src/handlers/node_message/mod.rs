@@ -10,6 +10,7 @@ mod backup;
 mod command_line;
 mod holds;
 mod mirror;
+mod passwords;
 mod poll_quorum;
 mod queues;
 mod quorum;
@@ -135,6 +136,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::DeclaredAcls => ready(Ok(broker.config.declared.acls.encode())),
         MessageKind::JaasUsers => ready(Ok(command_line::jaas_users(&broker))),
         MessageKind::ScramSalts => ready(command_line::scram_salts(&broker, &content)),
+        MessageKind::ComparePasswords => passwords::compare(broker, request, content),
         MessageKind::RedundantCredentials => {
             serve_blocking(broker, request, content, |broker, _: RedundantCredentialsRequest| {
                 Ok(broker.credentials.overrides(&broker.image()).redundant)
