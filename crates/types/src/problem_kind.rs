@@ -371,6 +371,8 @@ kinds! {
         "Check the provider's URL, CA and proxy.";
     OverriddenPassword = "overridden-password", Problem, Public, "problems.md#security",
         "Delete the stored user, so that the declared password applies.";
+    OpenControllerPort = "open-controller-port", Note, Public, "security.md#the-controller-listener",
+        "Require a login on that listener. Until then, let only the nodes reach its port.";
     MissingGroupsClaim = "missing-groups-claim", Warning, Public, "reference/security.md#the-groups-claim",
         "Check hanzo.oauth.groups.claim.name and the provider.";
     ConnectionRejected = "connection-rejected", Warning, Private, "troubleshooting.md#connections-and-logins",

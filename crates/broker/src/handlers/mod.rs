@@ -114,6 +114,7 @@ use tokio::sync::Notify;
 use crate::broker::Broker;
 use crate::clock::{self, Clock};
 use crate::net::{Authentication, ConnectionQuotas, Frame, Memory, Pending, ResponseAction, Service, Session};
+use crate::security::controller_port::{self, Admission};
 use crate::stopping::Stopping;
 use crate::telemetry::clients::Clients;
 use crate::telemetry::metrics::Metrics;
@@ -243,6 +244,12 @@ fn dispatch(
             return Pending::Ready(api_versions::unsupported_version(broker, session, correlation_id));
         }
         return close(format!("request {key} v{api_version} is not served on listener {}", session.listener.name));
+    }
+
+    // Decided for each request, because a connection can outlast the last other node.
+    match controller_port::admission(broker, session, key) {
+        Admission::Closed => return close(controller_port::OWN_HOST_ONLY.to_owned()),
+        admission => session.is_denied = admission == Admission::Denied,
     }
 
     if broker.disk_watch.is_withdrawn() && !is_diagnostic(key) {

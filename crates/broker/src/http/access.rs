@@ -193,6 +193,8 @@ impl HttpAccess {
         Session {
             listener: Arc::clone(&self.listener),
             peer,
+            is_from_own_host: false,
+            is_denied: false,
             number: 0,
             opened: stream_types::Monotonic::default(),
             principal,

@@ -40,6 +40,10 @@ pub(crate) struct Session {
     pub(crate) listener: Arc<ListenerInfo>,
     /// The client's address.
     pub(crate) peer: SocketAddr,
+    /// Whether the connection comes from this node's own host. Never set for a client that came over HTTP.
+    pub(crate) is_from_own_host: bool,
+    /// Whether this request has no permission at all, even without an authorizer (`security/controller_port`).
+    pub(crate) is_denied: bool,
     /// A connection that was accepted later has a higher one.
     pub(crate) number: u64,
     /// When the connection was accepted.

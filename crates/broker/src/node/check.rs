@@ -20,6 +20,9 @@ pub fn check_data(host: &dyn Host, config: &ServerConfig) -> Result<(), String> 
     data_dir::look_for_metadata(host, config).map_err(|error| error.to_string())?;
     data_dir::verify_ids(host, config).map_err(|error| error.to_string())?;
     super::founding::check_name(host, config)?;
+    if let Some(refusal) = super::owned_store::open_port_refusal(host, config) {
+        tracing::warn!("this node can only join an existing cluster: {refusal}");
+    }
     let dir = config.log_dirs.iter().map(|dir| dir.join(METADATA_DIR)).find(|dir| dir.is_dir());
     let Some(dir) = dir else { return Ok(()) };
     // A running broker may replace a snapshot during the first read.

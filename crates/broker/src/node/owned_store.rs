@@ -1,5 +1,5 @@
 //! Keeps a node that has lost its disk from founding a new, empty cluster while the object store holds the old one,
-//! or the service has a record of it.
+//! or the service has a record of it. Nor is a cluster founded with an open controller port.
 //!
 //! Only the voter with the lowest id founds a cluster, and only with an empty data directory. Every other start passes without a
 //! request. That voter starts if the store has no owner, or if another voter has a cluster for it to join.
@@ -17,6 +17,7 @@ use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
 use super::startup_retry::StartupRetry;
+use crate::security::unsecured;
 use crate::storage::data_dir;
 
 /// The time limit of a request to another voter, and the pause before it is repeated.
@@ -25,17 +26,19 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Writes nothing. The error is the reason why this node must not start.
 pub(super) async fn check(host: &dyn Host, config: &ServerConfig, startup_retry: &StartupRetry) -> Result<(), String> {
-    let lowest = config.quorum_voters.iter().map(|voter| voter.node_id).min();
-    if lowest != Some(config.node_id) || (config.store.is_none() && config.founding_refusal.is_none()) {
+    if !is_lowest_voter(config) {
         return Ok(());
     }
+    let open_port = open_port_refusal(host, config);
+    let may_have_lost_disk = config.store.is_some() || config.founding_refusal.is_some();
+    let needs_check = open_port.is_some() || (may_have_lost_disk && data_dir::is_new(host, config));
     // The start itself reports what is wrong with the directories.
-    if !data_dir::is_new(host, config) || data_dir::look_for_metadata(host, config).is_err() {
+    if !needs_check || data_dir::look_for_metadata(host, config).is_err() {
         return Ok(());
     }
 
     let mut unowned = Box::pin(async {
-        match (&config.founding_refusal, &config.store) {
+        match (config.founding_refusal.as_ref().or(open_port.as_ref()), &config.store) {
             (Some(refusal), _) => Err(refusal.clone()),
             (None, Some(settings)) => check_unowned(&Store::for_broker(settings.clone()), startup_retry).await,
             (None, None) => Ok(()),
@@ -54,6 +57,16 @@ pub(super) async fn check(host: &dyn Host, config: &ServerConfig, startup_retry:
             if joins.await { Ok(()) } else { Err(reason) }
         }
     }
+}
+
+/// Why this node will not start unless another voter has a cluster for it to join. Uses no network.
+pub(super) fn open_port_refusal(host: &dyn Host, config: &ServerConfig) -> Option<String> {
+    let refusal = unsecured::founding_refusal(config)?;
+    (is_lowest_voter(config) && data_dir::has_no_cluster(host, config)).then_some(refusal)
+}
+
+fn is_lowest_voter(config: &ServerConfig) -> bool {
+    config.quorum_voters.iter().map(|voter| voter.node_id).min() == Some(config.node_id)
 }
 
 async fn check_unowned(store: &Store, startup_retry: &StartupRetry) -> Result<(), String> {

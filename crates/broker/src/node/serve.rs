@@ -16,7 +16,7 @@ use crate::monitoring::expired_offsets;
 use crate::monitoring::health::joining;
 use crate::net::BoundListener;
 use crate::security::audit;
-use crate::security::unsecured;
+use crate::security::{controller_port, unsecured};
 use crate::storage::data_dir::DataDir;
 use crate::storage::partitions::Partition;
 
@@ -110,7 +110,7 @@ fn announce(broker: &Broker, data_dir: &DataDir) {
             open.join(", ")
         );
     }
-    unsecured::warnings(config).iter().for_each(|line| tracing::warn!("{line}"));
+    unsecured::warnings(config, controller_port::is_sole(broker)).iter().for_each(|line| tracing::warn!("{line}"));
     if let Some(warning) = unsecured::staged_users_warning(config, &broker.image()) {
         tracing::warn!("{warning}");
     }

@@ -120,6 +120,10 @@ impl Authorization {
         resource_type: ResourceType,
         name: &str,
     ) -> bool {
+        if session.is_denied {
+            return false;
+        }
+
         // Before the authorizer is read: in the other order, a load between the two steps would deny a node.
         if operation == Operation::ClusterAction && self.is_node_at_start(session) {
             return true;

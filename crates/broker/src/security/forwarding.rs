@@ -142,6 +142,8 @@ impl Envelope {
         let session = Session {
             listener: Arc::new(ListenerInfo { name: caller.listener, ..(*peer.listener).clone() }),
             peer: caller.address,
+            is_from_own_host: false,
+            is_denied: false,
             number: 0,
             opened: peer.opened,
             principal: Principal::decode(&caller.principal).ok_or_else(malformed)?,

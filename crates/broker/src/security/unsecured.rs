@@ -5,6 +5,8 @@ use stream_config::{Listener, ServerConfig};
 use stream_metadata::MetadataImage;
 use stream_metadata::commands::are_users_staged;
 
+use super::controller_port::{clients_need_login, unauthenticated_listeners};
+
 /// The key that accepts it.
 const ALLOW: &str = "hanzo.allow.unsecured";
 
@@ -31,8 +33,23 @@ pub fn refusal(config: &ServerConfig, image: &MetadataImage) -> Option<String> {
     None
 }
 
+/// Why this configuration may not found a cluster of several voters; None when it may. It may still join one.
+pub(crate) fn founding_refusal(config: &ServerConfig) -> Option<String> {
+    if config.allow_unsecured || config.is_sole_voter() || !clients_need_login(config) {
+        return None;
+    }
+
+    let listener = unauthenticated_listeners(config).next()?;
+    Some(format!(
+        "no new cluster is founded, because clients need a login, and other machines could change it without one through \
+         {listener}; on every node, map that listener to SASL_SSL in listener.security.protocol.map, or to SSL with \
+         listener.name.{}.ssl.client.auth=required; if only the nodes can reach its port, set {ALLOW}=true",
+        listener.name.to_ascii_lowercase(),
+    ))
+}
+
 /// What this configuration leaves open though it looks closed, and what to set: a line for each.
-pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
+pub(crate) fn warnings(config: &ServerConfig, is_sole: bool) -> Vec<String> {
     let names = |listeners: Vec<&Listener>| listeners.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let mut lines = Vec::new();
     let passwords: Vec<_> = config.listeners.iter().filter(|listener| listener.protocol.speaks_sasl()).collect();
@@ -44,17 +61,23 @@ pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
             names(passwords)
         ));
     }
-    let is_open = |listener: &&Listener| !listener.endpoint.is_loopback() && !config.authenticates(listener);
-    let controllers: Vec<_> = config.controller_listeners.iter().filter(is_open).collect();
+    let controllers: Vec<_> = unauthenticated_listeners(config).collect();
     if !controllers.is_empty() {
+        // The clients of a proxy on this host, such as a service mesh's, look like local ones.
+        let clients = if is_sole && clients_need_login(config) {
+            "only this host, and the clients of a proxy on it,"
+        } else {
+            "other machines"
+        };
+
         // Other nodes must reach a dedicated controller, and each of several voters.
-        let advice = if config.roles.broker && config.is_sole_voter() {
+        let advice = if config.roles.broker && is_sole {
             "a single node needs that listener only for itself: set its host to localhost in listeners, or its protocol"
         } else {
             "let only the cluster's nodes reach that port, or on every node set its protocol"
         };
         lines.push(format!(
-            "other machines can reach the controller on {} without authentication; {advice} to SASL_SSL in \
+            "{clients} can reach the controller on {} without authentication; {advice} to SASL_SSL in \
              listener.security.protocol.map",
             names(controllers)
         ));

@@ -6,6 +6,7 @@ pub(crate) mod capture;
 mod certificates;
 mod clock;
 mod configuration;
+mod controller_port;
 pub(crate) mod coordinators;
 mod credentials;
 mod damage;
@@ -83,6 +84,7 @@ const SOURCES: &[Source] = &[
     certificates::findings,
     credentials::findings,
     configuration::findings,
+    controller_port::findings,
     crate::cordon::findings,
     placement::findings,
     joining::findings,

@@ -117,6 +117,8 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
     let session = Session {
         listener,
         peer,
+        is_from_own_host: is_from_own_host(&stream, peer),
+        is_denied: false,
         number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
         opened: now,
         principal,
@@ -155,6 +157,11 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
     if let Some(reason) = reason {
         connection.log.closed(&connection.session, &reason);
     }
+}
+
+/// A client that connects to an address of its own host gets that address as its source.
+fn is_from_own_host(stream: &TcpStream, peer: SocketAddr) -> bool {
+    peer.ip().to_canonical().is_loopback() || stream.local_addr().is_ok_and(|local| local.ip() == peer.ip())
 }
 
 impl<S: Service> Connection<S> {

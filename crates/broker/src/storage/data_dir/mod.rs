@@ -274,6 +274,19 @@ pub fn is_new(host: &dyn Host, config: &ServerConfig) -> bool {
     matches!(metadata_log::find(&*host.disk(), &config.log_dirs), Ok(None))
 }
 
+/// As [`is_new`], and also after a start that formatted the directories and never joined a cluster.
+pub(crate) fn has_no_cluster(host: &dyn Host, config: &ServerConfig) -> bool {
+    let disk = &*host.disk();
+    match metadata_log::find(disk, &config.log_dirs) {
+        Ok(Some(holder)) => {
+            log_presence(disk, &config.log_dirs[holder].join(METADATA_DIR)) == LogPresence::Absent
+                && metadata_log::place_for_copy(disk, &config.log_dirs).is_none()
+        }
+        Ok(None) => true,
+        Err(_) => false,
+    }
+}
+
 fn refuse_unfinished_restore(config: &ServerConfig) -> Result<(), DataDirError> {
     match config.log_dirs.iter().find(|dir| dir.join(RESTORING).exists()) {
         Some(dir) => Err(DataDirError::Restoring { dir: dir.clone() }),
