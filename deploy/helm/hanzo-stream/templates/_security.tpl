@@ -145,6 +145,10 @@ Without a listener's name, any listener may provide it. Values that this chart d
 {{- $fix = "set externalAccess.enabled=true" }}
 {{- else if hasPrefix "requ" .need }}
 {{- $fix = printf "%s, and put listener.name.%s.ssl.client.auth=%s, ssl.truststore.type=PEM and ssl.truststore.location=/etc/hanzo-stream/tls/ca.crt under config" $fix (.listener | default $main) .need }}
+{{- if and (eq .need "required") (include "hanzo-stream.replicated" $) }}
+{{- $controller := (include "hanzo-stream.listeners" $ | fromYamlArray | first).controller.name | lower }}
+{{- $fix = printf "%s (with SSL, a new cluster also needs listener.name.%s.ssl.client.auth=required)" $fix $controller }}
+{{- end }}
 {{- else if $override }}
 {{- $fix = print $fix " and correct " $override }}
 {{- end }}
