@@ -278,7 +278,7 @@ pub(crate) fn answer(asked: &Asked) -> Response {
     let ClientList { clients, unlisted, refusals, instances } = merge(lists);
     let rows = choose(&asked.address, COLUMNS, clients, Some(|client| &client.client_id));
     let model = ClientsPage { rows, unlisted_connections: unlisted, refusals, instances, missing };
-    asked.show(&model, |model| page(&asked.address, model))
+    asked.show(&model, |model| page(&asked.address, model, &asked.actions().limited_view()))
 }
 
 /// One row for each client, the busiest first, and the newest rejections first.
@@ -307,7 +307,7 @@ fn merge(lists: Vec<ClientList>) -> ClientList {
     merged
 }
 
-fn page(address: &Address, model: &ClientsPage) -> Page {
+fn page(address: &Address, model: &ClientsPage, limited_view: &Html) -> Page {
     let live = html! {
         h1 { "Clients" }
         (banner(&model.missing))
@@ -319,6 +319,7 @@ fn page(address: &Address, model: &ClientsPage) -> Page {
         }
         p.note { "Connections with the same client id, software, user and address count as one client. Disconnected clients stay listed for ten minutes." }
         h2 #refused { "Rejected connections and requests" }
+        (limited_view)
         @if model.refusals.is_empty() { p.empty { "None since the brokers started." } }
         @else { (plain("Rejections", REFUSALS, &model.refusals)) }
         (client_metrics::section(address, &model.instances))
@@ -354,6 +355,7 @@ mod tests {
                 instances: Vec::new(),
                 missing: Vec::new(),
             },
+            &Html::default(),
         )
         .live
         .into_string();

@@ -407,7 +407,7 @@ impl Status {
         self.topics.iter_mut().for_each(|topic| topic.obstacles.retain(|obstacle| !names_hidden(obstacle)));
         self.skipped.retain(|item| !names_hidden(item));
         self.notes.retain(|note| !names_hidden(&note.message));
-        for finding in self.problems.iter_mut().chain(&mut self.differences).filter(|it| names_hidden(&it.message)) {
+        for finding in self.problems.iter_mut().filter(|it| names_hidden(&it.message)) {
             *finding = Finding::new(
                 &finding.kind,
                 "",
@@ -415,5 +415,11 @@ impl Status {
             );
         }
         self.problems.dedup();
+
+        // These can name topics and groups that only the source has, which `hidden` lacks.
+        self.notes.retain(|note| note.kind != ProblemKind::MirrorSkipped.name());
+        for difference in &mut self.differences {
+            difference.message = format!("{}: the details need Describe on all topics and groups", difference.kind);
+        }
     }
 }

@@ -81,16 +81,18 @@ impl Broker {
         authorizer.authorize_any_resource(&session.principal, session.peer.ip(), operation, resource_type)
     }
 
-    /// Whether no ACL can hide a topic, a group or the cluster from the client.
-    pub(crate) fn would_show_everything(&self, session: &Session) -> bool {
+    /// Whether no ACL can hide a resource of this type from the client.
+    pub(crate) fn would_show_every(&self, session: &Session, resource_type: ResourceType) -> bool {
         let authorizer = self.authorization.authorizer();
         let Some(authorizer) = &*authorizer else { return true };
-        let sees_all = |kind| {
-            authorizer.authorize_every_resource(&session.principal, session.peer.ip(), Operation::Describe, kind)
-        };
+        authorizer.authorize_every_resource(&session.principal, session.peer.ip(), Operation::Describe, resource_type)
+    }
+
+    /// Whether no ACL can hide a topic, a group or the cluster from the client.
+    pub(crate) fn would_show_everything(&self, session: &Session) -> bool {
         self.would_let_on_cluster(session, Operation::Describe)
-            && sees_all(ResourceType::Topic)
-            && sees_all(ResourceType::Group)
+            && self.would_show_every(session, ResourceType::Topic)
+            && self.would_show_every(session, ResourceType::Group)
     }
 
     /// The bits of the operations that the client may do to the resource (KIP-430).

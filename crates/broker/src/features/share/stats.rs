@@ -18,6 +18,9 @@ const WRITE_FAILURE_MIN: Duration = Duration::from_secs(5);
 /// Deleted records are a problem for this long, and a note afterwards.
 const DELETION_PROBLEM_TIME: Duration = Duration::from_secs(3600);
 
+/// Whether the user may describe a topic.
+type SeesTopic<'a> = &'a dyn Fn(&str) -> bool;
+
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct QueueMetrics {
     pub(crate) sessions: usize,
@@ -34,21 +37,23 @@ pub(crate) struct TopicMetrics {
 }
 
 impl Queues {
-    /// The group's partitions on this broker that have locked, waiting or archiving records.
-    pub(crate) fn in_flight(&self, group_id: &str) -> Vec<InFlight> {
-        let rows = self.of_group(group_id).into_iter().filter_map(|queue| in_flight(&queue));
+    /// The group's visible partitions on this broker that have locked, waiting or archiving records.
+    pub(crate) fn in_flight(&self, group_id: &str, sees_topic: SeesTopic<'_>) -> Vec<InFlight> {
+        let rows = self.of_group(group_id).into_iter().filter_map(|queue| in_flight(&queue, sees_topic));
         let unclaimed = self.unclaimed_in_flight(|group| group == group_id).into_iter().map(|(_, row)| row);
-        rows.chain(unclaimed).filter(|row| row.locked + row.waiting + row.archiving > 0).collect()
+        rows.chain(unclaimed)
+            .filter(|row| row.locked + row.waiting + row.archiving > 0 && sees_topic(&row.topic))
+            .collect()
     }
 
-    /// For each topic that the group has consumed on this broker.
-    pub(crate) fn activity(&self, group_id: &str) -> Vec<QueueActivity> {
+    /// For each visible topic that the group has consumed on this broker.
+    pub(crate) fn activity(&self, group_id: &str, sees_topic: SeesTopic<'_>) -> Vec<QueueActivity> {
         let (now, queues) = (self.context.clock.monotonic(), self.of_group(group_id));
         let all = self.totals.snapshot(&self.context).into_iter().filter(|((group, _), _)| group == group_id);
         let activity = |((_, topic), totals): ((String, String), Totals)| {
             let mut stalls = BTreeMap::new();
             for queue in queues.iter().filter(|queue| queue.partition.id.topic == topic) {
-                for stall in self.problems(queue).chain(open_transaction(queue)) {
+                for stall in self.problems(queue, sees_topic).chain(open_transaction(queue)) {
                     stalls.entry(stall.kind).or_insert(stall.message);
                 }
             }
@@ -64,12 +69,15 @@ impl Queues {
                 stalls: stalls.into_values().collect(),
             }
         };
-        all.map(activity).collect()
+        all.filter(|((_, topic), _)| sees_topic(topic)).map(activity).collect()
     }
 
     pub(crate) fn metrics(&self) -> QueueMetrics {
         let mut topics = BTreeMap::<_, TopicMetrics>::new();
-        let loaded = self.all().into_iter().filter_map(|queue| Some((queue.key.group_id.clone(), in_flight(&queue)?)));
+        let loaded = self
+            .all()
+            .into_iter()
+            .filter_map(|queue| Some((queue.key.group_id.clone(), in_flight(&queue, &every_topic)?)));
         for (group_id, row) in loaded.chain(self.unclaimed_in_flight(|_| true)) {
             let sums = topics.entry((group_id, row.topic)).or_default();
             sums.locked += row.locked;
@@ -88,7 +96,7 @@ impl Queues {
         queues.sort_by(|left, right| left.partition.id.cmp(&right.partition.id));
         let mut by_kind = BTreeMap::<ProblemKind, BTreeMap<String, Finding>>::new();
         for queue in &queues {
-            for problem in self.problems(queue) {
+            for problem in self.problems(queue, &every_topic) {
                 let finding = by_kind.entry(problem.kind.clone()).or_default().entry(problem.name.clone());
                 finding.or_insert(problem).partitions.push(queue.partition.id.to_string());
             }
@@ -115,12 +123,13 @@ impl Queues {
     }
 
     /// Why the queue is stalled, or drops records.
-    fn problems(&self, queue: &Queue) -> impl Iterator<Item = Finding> + use<> {
+    fn problems(&self, queue: &Queue, sees_topic: SeesTopic<'_>) -> impl Iterator<Item = Finding> + use<> {
         let (group, partition) = (&queue.key.group_id, &queue.partition.id);
         let problem =
             |kind, message: String| Finding::new(kind, group.clone(), format!("share group {group} {message}"));
-        let dead_letters = self.dead_letter_problem(queue).map(|reason| {
-            problem(ProblemKind::DeadLettersBlocked, format!("cannot write the dead letters of {partition}, {reason}"))
+        let dead_letters = dead_letter_error(queue, sees_topic).map(|reason| {
+            let message = format!("cannot write the dead letters of {partition}, and keeps retrying: {reason}");
+            problem(ProblemKind::DeadLettersBlocked, message)
         });
         let now = self.context.clock.monotonic();
         let write_error = queue.lock().write_error.filter(|(_, since)| now.since(*since) >= WRITE_FAILURE_MIN);
@@ -140,10 +149,17 @@ impl Queues {
         });
         [dead_letters, state, limit].into_iter().flatten()
     }
+}
 
-    fn dead_letter_problem(&self, queue: &Queue) -> Option<String> {
-        queue.lock().dead_letter_error.as_ref().map(|reason| format!("and keeps retrying: {reason}"))
-    }
+fn every_topic(_: &str) -> bool {
+    true
+}
+
+/// The reason can name the dead-letter topic, so it needs Describe on that.
+fn dead_letter_error(queue: &Queue, sees_topic: SeesTopic<'_>) -> Option<String> {
+    let reason = queue.lock().dead_letter_error.clone()?;
+    let is_visible = queue.config().dead_letter_topic.as_deref().is_none_or(sees_topic);
+    Some(if is_visible { reason } else { "the reason needs Describe on the dead-letter topic".to_owned() })
 }
 
 /// The records in their backoff and the lock limit, if they are what keeps new records from being delivered.
@@ -163,8 +179,8 @@ fn open_transaction(queue: &Queue) -> Option<Finding> {
         .then(|| Finding::new(ProblemKind::OpenTransaction, "", message))
 }
 
-fn in_flight(queue: &Queue) -> Option<InFlight> {
-    let dead_letter_error = queue.lock().dead_letter_error.clone();
+fn in_flight(queue: &Queue, sees_topic: SeesTopic<'_>) -> Option<InFlight> {
+    let dead_letter_error = dead_letter_error(queue, sees_topic);
     queue.update(|machine, _| {
         let (counts, oldest) = (machine.counts(), machine.oldest_lock());
         InFlight {

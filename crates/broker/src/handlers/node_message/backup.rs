@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use stream_rpc::to_json;
+use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_wire::node_message::MessageKind;
 
@@ -46,8 +47,19 @@ async fn serve(broker: Arc<Broker>, session: &Session, kind: MessageKind, wait: 
                 let _permit = broker.permits.backup_listings.acquire().await;
                 store.list_backups().await
             };
-            within(&store, wait, list).await
+            let mut backups = within(&store, wait, list).await?;
+            hide_topics(&broker, session, &mut backups);
+            Ok(backups)
         }
+    }
+}
+
+/// The newest backup names the topics that a restore would return empty.
+fn hide_topics(broker: &Broker, session: &Session, backups: &mut Value) {
+    let sees = |topic: &str| broker.would_let(session, Operation::Describe, ResourceType::Topic, topic);
+    let newest = backups.as_array_mut().and_then(|backups| backups.last_mut());
+    if let Some(Value::Array(topics)) = newest.and_then(|newest| newest.get_mut("empty_topics")) {
+        topics.retain(|topic| topic.as_str().is_some_and(sees));
     }
 }
 

@@ -111,13 +111,13 @@ pub(super) fn findings(broker: &Arc<Broker>, request: &Request, content: &[u8]) 
     let Some(wait_ms) = std::str::from_utf8(content).ok().and_then(|text| text.parse::<u64>().ok()) else {
         return request.ready(&response(Err(ErrorCode::InvalidRequest)));
     };
-    let (broker, responder) = (Arc::clone(broker), request.responder);
+    let (broker, session, responder) = (Arc::clone(broker), request.session.clone(), request.responder);
     // The connection begins no other request meanwhile, and every partition is visited off the threads that poll sockets.
     Pending::beginning(async move {
         let mut findings = health::inter_broker::findings(&broker, Duration::from_millis(wait_ms)).await;
         let content = tokio::task::spawn_blocking(isolated_fn(move || {
             findings.extend(health::findings(&broker));
-            Finding::encode_all(&findings)
+            Finding::encode_all(&health::visible_findings(&broker, &session, findings))
         }));
         Pending::Ready(responder.respond(&response(content.await.map_err(error_map::task_error))))
     })

@@ -44,9 +44,9 @@ async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content
             let _permit = broker.permits.mirror_status.acquire().await;
             let mut status = broker.mirrors.status(from_json(&content).ok_or(invalid)?).await;
             // A user with Alter on the cluster promotes all topics, and could grant itself any permission.
-            if let Some(status) =
-                status.as_mut().ok().filter(|_| !broker.would_let_on_cluster(&session, Operation::Alter))
-            {
+            let sees_all =
+                broker.would_let_on_cluster(&session, Operation::Alter) || broker.would_show_everything(&session);
+            if !sees_all && let Ok(status) = &mut status {
                 status.hide(&hidden_names(&broker, &session, status));
             }
             Ok(to_json(&status))

@@ -45,9 +45,8 @@ pub(super) fn hand_over(broker: &Broker, request: &Request, content: Bytes) -> P
 pub(super) fn activity(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
     let session = request.session.clone();
     respond_blocking(request, broker.permits.peer_reads.clone(), move || {
-        let mut rows = broker.queues.activity(command_line::resource_name(&content)?);
-        rows.retain(|row| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &row.topic));
-        Ok(to_json(&rows))
+        let sees_topic = |topic: &str| broker.would_let(&session, Operation::Describe, ResourceType::Topic, topic);
+        Ok(to_json(&broker.queues.activity(command_line::resource_name(&content)?, &sees_topic)))
     })
 }
 
@@ -55,8 +54,7 @@ pub(super) fn activity(broker: Arc<Broker>, request: &Request, content: Bytes) -
 pub(super) fn in_flight(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
     let session = request.session.clone();
     respond_blocking(request, broker.permits.peer_reads.clone(), move || {
-        let mut rows = broker.queues.in_flight(command_line::resource_name(&content)?);
-        rows.retain(|row| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &row.topic));
-        Ok(to_json(&rows))
+        let sees_topic = |topic: &str| broker.would_let(&session, Operation::Describe, ResourceType::Topic, topic);
+        Ok(to_json(&broker.queues.in_flight(command_line::resource_name(&content)?, &sees_topic)))
     })
 }

@@ -40,11 +40,14 @@ mod strays;
 mod suspended_deletion;
 mod tiering;
 mod unreadable;
+mod visibility;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
+
+pub(crate) use visibility::visible_findings;
 
 /// A source reads memory only: a hung disk must not delay the report.
 type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
@@ -91,7 +94,7 @@ const SOURCES: &[Source] = &[
     feature_level::findings,
 ];
 
-/// The findings that need no request to another node.
+/// The findings that need no request to another node. A user gets them only through [`visible_findings`].
 pub(crate) fn findings(broker: &Broker) -> Vec<Finding> {
     let image = broker.image();
     SOURCES.iter().flat_map(|source| source(broker, &image)).collect()

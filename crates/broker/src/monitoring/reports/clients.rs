@@ -2,10 +2,11 @@
 
 use stream_console::{ApiUse, Client, ClientInstance, ClientList};
 
+use super::Reporter;
 use super::status::refusals;
-use crate::broker::Broker;
 
-pub(super) fn clients(broker: &Broker, instances: Vec<ClientInstance>) -> ClientList {
+pub(super) fn clients(reporter: Reporter<'_>, instances: Vec<ClientInstance>) -> ClientList {
+    let broker = reporter.broker;
     let clients = broker.clients.all(broker.clock.now()).into_iter().map(|client| {
         let (identity, counts) = (&client.identity, client.counts());
         let software = identity.software.clone();
@@ -31,7 +32,7 @@ pub(super) fn clients(broker: &Broker, instances: Vec<ClientInstance>) -> Client
     ClientList {
         clients: clients.collect(),
         unlisted: broker.clients.unlisted(),
-        refusals: refusals(broker),
+        refusals: refusals(reporter),
         instances,
     }
 }

@@ -7,7 +7,7 @@ use stream_admin::problems::{StuckMember, StuckPartition};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
 use stream_console::{Member, Rebalance};
 use stream_coordinator::{
-    AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups, OffsetActivity,
+    AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups, OffsetActivity, RebalanceCause,
 };
 use stream_security::acl::ResourceType;
 use stream_types::lag::Standstill;
@@ -177,7 +177,6 @@ impl Reporter<'_> {
             None => return,
             Some(GroupReply::DescribeConsumer(Ok(described))) => {
                 let topics = |topics: Vec<AssignedTopic>| {
-                    // ConsumerGroupDescribe needs Describe on each. DescribeGroups, for a classic group, does not.
                     let visible = topics.into_iter().filter(|topic| self.sees(ResourceType::Topic, &topic.name));
                     visible.map(|topic| (topic.name.into(), topic.partitions)).collect()
                 };
@@ -205,7 +204,7 @@ impl Reporter<'_> {
                     group_type: "classic".to_owned(),
                     state: described.state.to_string(),
                     assignor: described.protocol.to_string(),
-                    members: described.members.into_iter().map(classic_member).collect(),
+                    members: described.members.into_iter().map(|member| self.classic_member(member)).collect(),
                     ..GroupReport::default()
                 })
             }
@@ -213,11 +212,38 @@ impl Reporter<'_> {
         report.group_shards.extend(groups.partition_of(id).map(PartitionIndex::get));
         let group = group.or_else(|| self.share_group(id)).or_else(|| self.streams_group(id));
         let Some(group) = group else { return };
-        let last_rebalances = groups
-            .last_rebalances(id)
-            .into_iter()
-            .map(|(at, cause)| Rebalance { timestamp: at.0, cause: cause.to_string() });
-        report.groups.insert(id.to_owned(), GroupReport { last_rebalances: last_rebalances.collect(), ..group });
+        report.groups.insert(id.to_owned(), GroupReport { last_rebalances: self.last_rebalances(id), ..group });
+    }
+
+    fn classic_member(self, member: DescribedMember) -> Member {
+        // Other protocols, such as Connect's, have assignments in formats of their own.
+        let assigned = ConsumerProtocolAssignment::from_member(member.assignment).unwrap_or_default();
+        let topics = assigned.assigned_partitions.into_iter().map(|topic| (topic.topic.to_string(), topic.partitions));
+        Member {
+            id: member.member_id.to_string(),
+            client_id: member.client_id.to_string(),
+            host: member.client_host.trim_start_matches('/').to_owned(),
+            instance_id: member.group_instance_id.map(|id| id.to_string()),
+            assignment: topics.filter(|(topic, _)| self.sees(ResourceType::Topic, topic)).collect(),
+            target_assignment: None,
+            tasks: None,
+        }
+    }
+
+    fn last_rebalances(self, id: &str) -> Vec<Rebalance> {
+        // A Java consumer's reason lists the topics that it subscribes to, and those that it did before.
+        let sees_reasons = self.broker.would_show_every(self.session, ResourceType::Topic);
+
+        let mut rebalances = Vec::new();
+        for (at, mut cause) in self.broker.groups.last_rebalances(id) {
+            if !sees_reasons
+                && let RebalanceCause::Joined { reason, .. } | RebalanceCause::Left { reason, .. } = &mut cause
+            {
+                *reason = None;
+            }
+            rebalances.push(Rebalance { timestamp: at.0, cause: cause.to_string() });
+        }
+        rebalances
     }
 }
 
@@ -250,21 +276,6 @@ fn from_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(Box<str>,
     let mut topics = Vec::from_iter(BTreeMap::deserialize(deserializer)?);
     topics.shrink_to_fit();
     Ok(topics)
-}
-
-fn classic_member(member: DescribedMember) -> Member {
-    // Other protocols, such as Connect's, have assignments in formats of their own.
-    let assigned = ConsumerProtocolAssignment::from_member(member.assignment).unwrap_or_default();
-    let assignment = assigned.assigned_partitions.into_iter().map(|topic| (topic.topic.to_string(), topic.partitions));
-    Member {
-        id: member.member_id.to_string(),
-        client_id: member.client_id.to_string(),
-        host: member.client_host.trim_start_matches('/').to_owned(),
-        instance_id: member.group_instance_id.map(|id| id.to_string()),
-        assignment: assignment.collect(),
-        target_assignment: None,
-        tasks: None,
-    }
 }
 
 /// Records per second by which each group's lag grows. That of an archive grows until its next upload, which is no trend.

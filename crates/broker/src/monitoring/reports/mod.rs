@@ -197,10 +197,9 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     if let Some(GroupScope::One(id)) = &query.groups
         && broker.would_let(session, Operation::Describe, ResourceType::Group, id)
     {
-        report.in_flight = broker.queues.in_flight(id);
-        report.in_flight.retain(|row| broker.would_let(session, Operation::Describe, ResourceType::Topic, &row.topic));
-        report.queues = broker.queues.activity(id);
-        report.queues.retain(|row| broker.would_let(session, Operation::Describe, ResourceType::Topic, &row.topic));
+        let sees_topic = |topic: &str| reporter.sees(ResourceType::Topic, topic);
+        report.in_flight = broker.queues.in_flight(id, &sees_topic);
+        report.queues = broker.queues.activity(id, &sees_topic);
         if broker.would_let(session, Operation::DescribeConfigs, ResourceType::Group, id) {
             let settings = broker.image().configs().get(&stream_metadata::ConfigResource::group(id)).cloned();
             report.group_settings = settings.map(|settings| BTreeMap::clone(&settings)).unwrap_or_default();
@@ -232,10 +231,10 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
             report.status = status::status(reporter);
         }
         if query.clients {
-            report.clients = clients::clients(broker, reporter.client_instances(query.client_instance.as_deref()));
+            report.clients = clients::clients(reporter, reporter.client_instances(query.client_instance.as_deref()));
         }
         if query.findings {
-            report.findings = status::findings(broker);
+            report.findings = status::findings(reporter);
         }
     }
     report

@@ -56,18 +56,24 @@ pub(super) fn status(reporter: Reporter<'_>) -> Status {
         filling_causes: forecasts.into_iter().map(|(cause, _)| cause).collect(),
         notes: [reporter.refused_records(), reporter.retention_notes(&usages)].concat(),
         certificates: certificates(broker),
-        refusals: refusals(broker).into_iter().filter(|refusal| now - refusal.at < REFUSALS_MILLIS).collect(),
+        refusals: refusals(reporter).into_iter().filter(|refusal| now - refusal.at < REFUSALS_MILLIS).collect(),
         tokens: Some(broker.credentials.tokens_seen(&broker.config)),
     }
 }
 
-pub(super) fn findings(broker: &Broker) -> String {
-    String::from_utf8_lossy(&Finding::encode_all(&health::findings(broker))).into_owned()
+pub(super) fn findings(reporter: Reporter<'_>) -> String {
+    let findings = health::visible_findings(reporter.broker, reporter.session, health::findings(reporter.broker));
+    String::from_utf8_lossy(&Finding::encode_all(&findings)).into_owned()
 }
 
-/// The connections, logins and operations that this broker rejected last, the newest first.
-pub(super) fn refusals(broker: &Broker) -> Vec<TurnedAway> {
-    broker.audit.refusals().into_iter().map(refusal).collect()
+/// The connections, logins and operations that this broker rejected last, the newest first. A denial names its resource, so
+/// it needs Describe on that.
+pub(super) fn refusals(reporter: Reporter<'_>) -> Vec<TurnedAway> {
+    let is_visible = |refused: &Refused| match &refused.why {
+        Why::Right { resource_type, name, .. } => reporter.sees(*resource_type, name),
+        Why::Connection { .. } | Why::Login { .. } => true,
+    };
+    reporter.broker.audit.refusals().into_iter().filter(is_visible).map(refusal).collect()
 }
 
 fn refusal(refused: Refused) -> TurnedAway {
