@@ -39,8 +39,6 @@ def cluster(shared_production):
         producer = TransactionalProducer(router, TRANSACTION, timeout_ms=900_000)
         producer.must(producer.init)
         producer.must(producer.add_partitions, Partition(TOPIC, 0))
-    # Describe on the cluster shows denied requests with the names in them, as it shows ACLs.
-    production.allow("alice", "--operation", "Describe", "--group", GROUP, "--transactional-id", TRANSACTION)
     return production
 
 
