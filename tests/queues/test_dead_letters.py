@@ -41,9 +41,12 @@ def test_dead_letters_keep_their_record_and_are_replayed(deployment, make_queue)
     member.settle((2, 2, RELEASE))
     wait_for(lambda: queue.offsets()[3] == (3, 0), SECONDS, "the records are archived")
 
+    stamp = queue.read_topic(topic, 1)[0].headers[0]
+    assert (stamp[0], json.loads(stamp[1])["writer"]) == ("dead_letter.stamp", "broker")
+
     def headers(offset: int, count: int, message: str) -> list[tuple[str, bytes]]:
         added = {"topic": queue.topic, "partition": 3, "offset": offset, "group": queue.name, "delivery.count": count, "message": message}
-        return [("trace", b"7"), *((f"__dlq.errors.{name}", str(value).encode()) for name, value in added.items())]
+        return [stamp, ("trace", b"7"), *((f"__dlq.errors.{name}", str(value).encode()) for name, value in added.items())]
 
     assert [(letter.key, letter.value, letter.headers) for letter in queue.read_topic(topic, 1)] == [
         (b"b", b"bad", headers(1, 1, "rejected by a consumer")),
@@ -99,7 +102,7 @@ def test_a_created_topic_and_dead_letters_without_a_copy(deployment, make_queue)
     member.settle((0, 0, REJECT))
     queue.await_finished()
     deployment.command("configs", "alter", "--all-brokers", "--delete", key)
-    assert [(letter.key, letter.value, len(letter.headers)) for letter in queue.read_topic("created")] == [(None, None, 6)]
+    assert [(letter.key, letter.value, len(letter.headers)) for letter in queue.read_topic("created")] == [(None, None, 7)]
     assert "skipped: no copy of the record" in deployment.command("dead-letters", "replay", "created", "--topic", queue.topic, "--force")
 
 

@@ -44,6 +44,7 @@ pub use admin::backups::BackupRequest;
 pub use admin::client_quotas::{ClientQuotas, QuotaChange, QuotaEntity};
 pub use admin::compare_passwords::{PasswordQuery, PasswordVerdict};
 pub use admin::create_topics::{CreatedTopic, NewTopic};
+pub use admin::dead_letter_stamps::{AuthorizeWriters, LetterWriter, Stamp, StampRules, WriterLogin};
 pub use admin::describe_cluster::DescribedCluster;
 pub use admin::describe_configs::{ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ResourceType};
 pub use admin::describe_groups::{DescribedGroup, GroupMember};

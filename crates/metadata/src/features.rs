@@ -40,6 +40,9 @@ pub const HANZO_VERSION_LATEST: i16 = 7;
 /// From this level of [`HANZO_VERSION`], replicas sync before they acknowledge, and topics are replicated by default.
 pub const DURABLE_LEVEL: i16 = 7;
 
+/// From this level of [`HANZO_VERSION`], brokers stamp dead letters with their writer.
+pub const STAMPS_LEVEL: i16 = 7;
+
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
     // 4.0-IV3 to 4.3-IV0.

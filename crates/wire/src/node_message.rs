@@ -233,6 +233,10 @@ kinds! {
     120 AppendPriorityRecords: Broker, ClusterAction, Exempt;
     /// Whether the receiver's replica of a partition has room for producers.
     121 ReplicaHasRoom: Broker, ClusterAction, Exempt;
+    /// Which stamps of a dead-letter topic count. The request has the topic's name.
+    124 StampRules: Broker, DescribeTopic, Apply;
+    /// Whether the writers of dead letters may write their targets.
+    125 AuthorizeWriters: Broker, ReadTopics, Apply;
     /// The records that a broker has set aside.
     126 ListSetAside: Broker, DescribeCluster, Apply;
     /// Deletes some of them. The request has their paths.

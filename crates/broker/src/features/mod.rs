@@ -1,6 +1,7 @@
 //! One folder for each feature beyond the log. A feature takes a `Context`, never the `Broker`.
 
 pub(crate) mod client_metrics;
+pub(crate) mod dead_letter_stamps;
 pub(crate) mod lag;
 pub(crate) mod mirror;
 pub(crate) mod registry;

@@ -12,6 +12,7 @@ pub(crate) mod client_quotas;
 pub(crate) mod compare_passwords;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
+pub(crate) mod dead_letter_stamps;
 mod declarations;
 mod delete_groups;
 pub(crate) mod delete_records;

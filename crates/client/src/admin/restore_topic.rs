@@ -125,7 +125,7 @@ impl Client {
         self.json_message(MessageKind::UndoWindow, topic.into(), self.config().request_timeout).await
     }
 
-    async fn json_message<T: DeserializeOwned>(
+    pub(super) async fn json_message<T: DeserializeOwned>(
         &self,
         kind: MessageKind,
         content: Vec<u8>,

@@ -1,7 +1,7 @@
 //! Validation of a batch's bytes: that they are what the header says.
 
 use super::varint::Cursor;
-use super::{BatchError, BatchHeader, HEADER_BYTES, walk};
+use super::{BatchError, BatchHeader, HEADER_BYTES, marks_dead_letter, walk};
 use crate::batch::header::CHECKSUMMED_AT;
 use crate::compression::Compression;
 
@@ -16,6 +16,8 @@ pub struct BodyFacts {
     pub first_keyless: Option<i32>,
     /// Size of the largest record, after the length that it begins with (bytes).
     pub record_bytes_max: usize,
+    /// Whether a record has a header that [marks a dead letter](marks_dead_letter).
+    pub has_dead_letters: bool,
 }
 
 /// CRC-32C, the checksum of batches and of snapshot files.
@@ -106,7 +108,13 @@ pub fn check_records(body: &[u8], header: &BatchHeader) -> Result<BodyFacts, Bat
 
 impl Default for BodyFacts {
     fn default() -> Self {
-        BodyFacts { max_timestamp: -1, min_timestamp: i64::MAX, first_keyless: None, record_bytes_max: 0 }
+        BodyFacts {
+            max_timestamp: -1,
+            min_timestamp: i64::MAX,
+            first_keyless: None,
+            record_bytes_max: 0,
+            has_dead_letters: false,
+        }
     }
 }
 
@@ -121,6 +129,7 @@ impl BodyFacts {
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.min_timestamp = self.min_timestamp.min(timestamp);
         self.record_bytes_max = self.record_bytes_max.max(record.bytes);
+        self.has_dead_letters |= record.is_dead_letter;
         if !record.has_key && self.first_keyless.is_none() {
             self.first_keyless = Some(index);
         }
@@ -136,6 +145,7 @@ pub(super) struct Walked {
     pub(super) timestamp_delta: i64,
     pub(super) offset_delta: i32,
     pub(super) has_key: bool,
+    pub(super) is_dead_letter: bool,
     /// Size after its length.
     pub(super) bytes: usize,
 }
@@ -157,9 +167,11 @@ pub(super) fn walk_record(cursor: &mut Cursor<'_>) -> Option<Walked> {
     if header_count < 0 {
         return None;
     }
+    let mut is_dead_letter = false;
     for _ in 0..header_count {
-        cursor.nullable()??;
+        let name = cursor.nullable()??;
+        is_dead_letter |= marks_dead_letter(cursor.slice(name));
         cursor.nullable()?;
     }
-    (cursor.position() == end).then_some(Walked { timestamp_delta, offset_delta, has_key, bytes: len })
+    (cursor.position() == end).then_some(Walked { timestamp_delta, offset_delta, has_key, is_dead_letter, bytes: len })
 }

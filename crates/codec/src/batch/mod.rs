@@ -12,6 +12,7 @@
 
 mod build;
 mod check;
+mod dead_letter;
 mod error;
 mod find;
 mod header;
@@ -26,6 +27,7 @@ pub use build::{BatchBuilder, RecordHeader};
 pub use check::{
     BodyFacts, check_body, check_checksum, check_counts, check_records, check_small_body, crc32c, crc32c_append,
 };
+pub use dead_letter::{STAMP_HEADER, marks_dead_letter, set_stamp};
 pub use error::BatchError;
 pub use find::RecordPlace;
 pub use header::{

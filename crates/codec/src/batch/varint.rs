@@ -77,6 +77,12 @@ impl<'a> Cursor<'a> {
         Some(start..end)
     }
 
+    /// Bytes that were passed over.
+    #[inline]
+    pub(super) fn slice(&self, range: std::ops::Range<usize>) -> &'a [u8] {
+        self.bytes.get(range).unwrap_or_default()
+    }
+
     /// A length and as many bytes; the inner `None` is a null (length -1).
     #[inline]
     #[allow(clippy::option_option)]

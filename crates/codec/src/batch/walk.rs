@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, Read};
 
 use super::check::{BodyFacts, MALFORMED, Walked, walk_record};
+use super::dead_letter::{NAME_BYTES_MAX, marks_dead_letter};
 use super::find::{deltas, varint};
 use super::varint::Cursor;
 use super::{BatchError, BatchHeader};
@@ -115,26 +116,43 @@ fn large_record(record: &mut io::Take<&mut Pieces<'_>>) -> io::Result<Option<Wal
         return Ok(None);
     }
     let Some(header_count @ 0..) = varint(record)? else { return Ok(None) };
+
+    let mut is_dead_letter = false;
+    let mut name: Vec<u8> = Vec::new();
     for _ in 0..header_count {
-        if skip_field(record)? != Some(true) || skip_field(record)?.is_none() {
+        name.clear();
+        // A name can be as large as its record, so only its start is kept.
+        let keep_start = |piece: &[u8]| {
+            let room = NAME_BYTES_MAX - name.len();
+            name.extend_from_slice(&piece[..piece.len().min(room)]);
+        };
+        if read_field(record, keep_start)? != Some(true) || skip_field(record)?.is_none() {
             return Ok(None);
         }
+        is_dead_letter |= marks_dead_letter(&name);
     }
-    Ok((record.limit() == 0).then_some(Walked { timestamp_delta, offset_delta, has_key, bytes }))
+    Ok((record.limit() == 0).then_some(Walked { timestamp_delta, offset_delta, has_key, is_dead_letter, bytes }))
 }
 
 /// Passes over a length and as many bytes; whether they are not null. `None` if the record ends before them.
 fn skip_field(record: &mut io::Take<&mut Pieces<'_>>) -> io::Result<Option<bool>> {
+    read_field(record, |_| {})
+}
+
+/// As [`skip_field`], and shows `visit` the bytes piece by piece.
+fn read_field(record: &mut io::Take<&mut Pieces<'_>>, mut visit: impl FnMut(&[u8])) -> io::Result<Option<bool>> {
     let mut left = match varint(record)? {
         Some(-1) => return Ok(Some(false)),
         Some(len @ 0..) => len as usize,
         _ => return Ok(None),
     };
     while left > 0 {
-        let count = record.fill_buf()?.len().min(left);
+        let piece = record.fill_buf()?;
+        let count = piece.len().min(left);
         if count == 0 {
             return Ok(None);
         }
+        visit(&piece[..count]);
         record.consume(count);
         left -= count;
     }

@@ -5,6 +5,7 @@
 pub(crate) mod mirror;
 pub(crate) mod remove_records;
 pub(crate) mod roll;
+mod stamp_dead_letters;
 pub(crate) mod validate;
 pub(crate) mod write;
 

@@ -126,6 +126,7 @@ pub struct CheckedBatch {
     pub(crate) ids: Option<Box<BatchIds>>,
     /// The records, from the check until they are validated against their schema.
     pub(crate) decompressed: Option<Bytes>,
+    pub(crate) has_dead_letters: bool,
 }
 
 /// What happens to a batch's records after its check.
@@ -242,6 +243,7 @@ impl CheckedBatch {
 
         let body = records.slice(HEADER_BYTES..);
         let mut batch = CheckedBatch::new(header, body, records.len());
+        batch.has_dead_letters = facts.has_dead_letters;
         if rules.keys_required && facts.first_keyless.is_some() {
             return Err(CheckError::Keyless { records: batch.invalid_indexes(|record| record.key.is_none())? });
         }
@@ -264,7 +266,15 @@ impl CheckedBatch {
     }
 
     fn new(header: BatchHeader, body: Bytes, buffer_bytes: usize) -> CheckedBatch {
-        CheckedBatch { header, body, buffer_bytes, transactional: Transactional::No, ids: None, decompressed: None }
+        CheckedBatch {
+            header,
+            body,
+            buffer_bytes,
+            transactional: Transactional::No,
+            ids: None,
+            decompressed: None,
+            has_dead_letters: false,
+        }
     }
 
     /// A marker that the log rejects if its producer epoch or coordinator epoch is stale. With `bumps_epoch` (transaction version 2)

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_codec::batch::{BatchBuilder, RecordHeader, RecordView};
+use stream_client::LetterWriter;
+use stream_codec::batch::{BatchBuilder, RecordHeader, RecordView, set_stamp};
 use stream_codec::compression::Compression;
 use stream_log::LogSlice;
 use stream_metadata::ConfigResource;
@@ -19,6 +20,7 @@ use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition};
 use super::read::{READ_BYTES_MAX, ReadFailure, ReadPlan, each_record, record_bytes};
 use super::{Queue, Queues};
 use crate::coordinators::internal_topics::{InternalTopic, append_checked};
+use crate::features::dead_letter_stamps;
 
 const ROUTE: Route = Route { lane: Lane::DeadLetters, timeout: Duration::from_secs(30) };
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -34,6 +36,7 @@ struct Draft {
     due: Vec<DeadLetter>,
     copies_records: bool,
     timestamp: i64,
+    stamp: Option<Bytes>,
 }
 
 enum Failure {
@@ -100,7 +103,9 @@ impl Queues {
         let target = self.target(&queue.partition.id, &topic).await.map_err(Failure::Unavailable)?;
         let records = self.read_due(queue, &mut due).await.map_err(Failure::Unavailable)?;
         let timestamp = self.context.clock.wall().0;
-        let mut draft = Draft { queue: Arc::clone(queue), due, copies_records: config.copies_records, timestamp };
+        let stamp = dead_letter_stamps::stamp(&self.context.image(), &LetterWriter::Broker);
+        let mut draft =
+            Draft { queue: Arc::clone(queue), due, copies_records: config.copies_records, timestamp, stamp };
         let validation = Arc::clone(&self.validation);
         let built = self.decompressing(move || {
             let builder = draft.build(records.as_ref())?;
@@ -180,6 +185,7 @@ impl Draft {
             }
             let (key, value, mut headers) =
                 record.map(|record| (record.key, record.value, record.headers)).unwrap_or_default();
+            set_stamp(&mut headers, self.stamp.as_ref());
             headers.extend(self.headers(&self.due[index], records.is_none()));
             builder.push(self.timestamp, key.as_deref(), value.as_deref(), &headers);
             true

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_client::partition_for_key;
-use stream_codec::batch::{BatchBuilder, BatchError, RecordHeader};
+use stream_codec::batch::{BatchBuilder, BatchError, RecordHeader, set_stamp};
 use stream_codec::compression::Compression;
 use stream_log::CheckedBatch;
 use stream_metadata::ConfigResource;
@@ -111,6 +111,7 @@ pub(super) fn build(
     batch: &CheckedBatch,
     faults: &[Fault],
     sender: &Sender,
+    stamp: Option<&Bytes>,
     now: WallMillis,
 ) -> Result<Vec<BatchBuilder>, BatchError> {
     let header = *batch.header();
@@ -120,6 +121,7 @@ pub(super) fn build(
     batch.each(|record| {
         let Some(fault) = faults.next_if(|fault| fault.place == record.offset_delta) else { return Ok(true) };
         let mut headers = record.headers.clone();
+        set_stamp(&mut headers, stamp);
         let mut add = |name: &str, value: Option<Bytes>| {
             headers.push(RecordHeader { key: Bytes::from(format!("dead_letter.{name}")), value });
         };

@@ -13,6 +13,7 @@ mod validate;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use stream_client::LetterWriter;
 use stream_codec::batch::BatchBuilder;
 use stream_log::{BatchIds, CheckedBatch};
 use stream_metadata::image::SCHEMAS_TOPIC;
@@ -20,6 +21,7 @@ use stream_schema::Named;
 use stream_types::{ErrorCode, Monotonic, PartitionIndex, WallMillis};
 
 use crate::context::Context;
+use crate::features::dead_letter_stamps;
 use crate::features::registry::{Freshness, Replayed, Schemas};
 use crate::storage::partitions::{AppendOutcome, Partition, TopicValidation};
 use invalid_records::{InvalidRecord, InvalidRecords};
@@ -168,8 +170,14 @@ impl Validation {
         let now = self.context.clock.wall();
         // What was stored before is answered as then. Nothing else can be told yet: batches before this one may still be on their way.
         let is_new = !partition.reader().is_some_and(|reader| reader.is_repeat(batch.header()));
-        let letters =
-            || if is_new { dead_letters::build(partition, &batch, &faults, sender, now) } else { Ok(Vec::new()) };
+        let stamp = dead_letter_stamps::stamp(&self.context.image(), &LetterWriter::Broker);
+        let letters = || {
+            if is_new {
+                dead_letters::build(partition, &batch, &faults, sender, stamp.as_ref(), now)
+            } else {
+                Ok(Vec::new())
+            }
+        };
         let moves_away = moves_away && !self.is_rejected_by(&rules.dead_letter_topic, letters);
         if is_new {
             self.note(partition, sender, &faults, moves_away, now);

@@ -8,6 +8,7 @@
 
 mod backup;
 mod command_line;
+mod dead_letters;
 mod holds;
 mod mirror;
 mod passwords;
@@ -154,7 +155,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     }
 }
 
-/// The kinds about groups, their positions, transactions, mirrors, the store, restored topics and previews.
+/// The kinds about groups, their positions, transactions, mirrors, the store, restored topics, dead letters and previews.
 fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     match kind {
         MessageKind::ShareState => share_state::operate(&broker, request, content),
@@ -198,6 +199,8 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::LastTransactions => serve(request, content, |last: LastTransactionsRequest| async move {
             broker.transactions.serve_last_transactions(&last).await
         }),
+        MessageKind::StampRules => request.ready(&response(dead_letters::stamp_rules(&broker, &content))),
+        MessageKind::AuthorizeWriters => dead_letters::authorize_writers(broker, request, content),
         MessageKind::TakePlan => serve(request, content, |take: TakePlanRequest| async move {
             Ok(broker.plans.take(&take, broker.clock.monotonic()))
         }),

@@ -4,24 +4,31 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use stream_client::LetterWriter;
 use stream_codec::batch::BatchHeader;
-use stream_log::CheckedBatch;
+use stream_log::{CheckError, CheckedBatch};
 use stream_types::panics::isolated_fn;
 use stream_types::planted;
 use tokio::task::JoinError;
 
 use super::submission::{Large, Submission};
+use crate::features::dead_letter_stamps::stamp;
 use crate::features::registry::Freshness;
 use crate::features::validation::{Sender, Verdict};
 use crate::net::Pending;
-use crate::storage::partitions::error_map;
+use crate::storage::partitions::{Partition, error_map};
 
 impl Submission {
     /// Runs the steps, and appends. Returns the response, and the time spent on validation.
-    pub(super) async fn complete(mut self, sender: Sender) -> Result<(Pending, Duration), JoinError> {
+    pub(super) async fn complete(
+        mut self,
+        sender: Sender,
+        writer: LetterWriter,
+    ) -> Result<(Pending, Duration), JoinError> {
         let mut spent = Duration::ZERO;
         if !self.large.is_empty() {
-            (self, spent) = self.off_thread(Submission::check_large).await?;
+            (self, spent) = self.off_thread(move |submission| submission.check_large(&writer)).await?;
         }
         if !self.invalid.is_empty() {
             let lacks_schema = self.invalid.iter().any(|(.., validated)| validated.lacks_schema());
@@ -58,13 +65,12 @@ impl Submission {
     }
 
     /// Validates the large batches, also against their schema.
-    fn check_large(&mut self) {
+    fn check_large(&mut self, writer: &LetterWriter) {
         for Large { slot, partition, records } in std::mem::take(&mut self.large) {
             let header = BatchHeader::parse(&records).ok();
             let validation = partition.validation();
-            let check = if validation.is_some() { CheckedBatch::check_to_validate } else { CheckedBatch::check };
 
-            match (check(records, &partition.rules(), self.broker.clock.wall()), validation) {
+            match (self.check_and_stamp(&partition, records, validation.is_some(), writer), validation) {
                 (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
                 (Ok(batch), None) => self.push(slot, Arc::clone(&partition), partition.with_ids(batch)),
                 (Ok(batch), Some(rules)) => match self.broker.validation.check(&partition, rules, batch) {
@@ -73,6 +79,24 @@ impl Submission {
                 },
             }
         }
+    }
+
+    /// Every batch of a client that has dead letters passes here, because the inline check defers it.
+    fn check_and_stamp(
+        &self,
+        partition: &Partition,
+        records: Bytes,
+        will_validate: bool,
+        writer: &LetterWriter,
+    ) -> Result<CheckedBatch, CheckError> {
+        let rules = partition.rules();
+        let check = if will_validate { CheckedBatch::check_to_validate } else { CheckedBatch::check };
+        let batch = check(records, &rules, self.broker.clock.wall())?;
+        if !batch.has_dead_letters() {
+            return Ok(batch);
+        }
+
+        batch.stamp_dead_letters(stamp(&self.broker.image(), writer).as_ref(), &rules)
     }
 
     fn conclude_invalid(&mut self, freshness: Freshness, sender: &Sender) {

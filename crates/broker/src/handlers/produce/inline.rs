@@ -147,7 +147,10 @@ impl Submission {
                 CheckedBatch::check_quickly(records, &rules, now, &mut budget.decompressed, AfterCheck::Append)
             }
         };
-        checked.map_err(|error| error_map::check_error(&error))
+        let checked = checked.map_err(|error| error_map::check_error(&error))?;
+
+        // Dead letters need a stamp, and compressing their batch again takes too long for this thread.
+        Ok(checked.filter(|batch| !batch.has_dead_letters()))
     }
 
     fn check_and_validate(

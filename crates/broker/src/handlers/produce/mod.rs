@@ -9,6 +9,7 @@
 //! - The first batch of a transaction in a partition waits for its coordinator, which verifies the partition, or from v12 adds it
 //!   (KIP-890). Transactional batches are acknowledged once committed, also with acks=1.
 //! - Where the topic asks for it, records have to fit their schema (`validation`). A transaction with a rejected batch cannot commit.
+//! - Dead letters are stamped with the client's login, in any topic (`features/dead_letter_stamps`).
 //! - Every rejection is reported to the partition, so that no later batch of the producer overtakes one that will be retried.
 //! - acks=0: no response; an error closes the connection.
 //! - A client above `producer_byte_rate` gets a throttle time, during which its connection is not read (KIP-219).
@@ -26,6 +27,7 @@ mod verify;
 
 use std::sync::Arc;
 
+use stream_client::{LetterWriter, WriterLogin};
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 use stream_types::panics::isolated;
@@ -78,7 +80,7 @@ fn defer(request: &Request, submission: Submission) -> Pending {
     let client_id = request.client_id.clone();
 
     // Spawned, so that a client disconnect does not cancel the append.
-    let checking = tokio::spawn(isolated(submission.complete(sender(request))));
+    let checking = tokio::spawn(isolated(submission.complete(sender(request), writer(request))));
 
     Pending::beginning(async move {
         let Ok(Ok((pending, spent))) = checking.await else {
@@ -99,6 +101,16 @@ fn sender(request: &Request) -> Sender {
         client_id: request.client_id.as_deref().unwrap_or_default().to_owned(),
         from: request.session.peer.ip().to_string(),
     }
+}
+
+/// The client, as the stamps on its own dead letters name it.
+fn writer(request: &Request) -> LetterWriter {
+    let principal = &request.session.principal;
+    LetterWriter::Client(WriterLogin {
+        user: principal.to_string(),
+        groups: principal.groups().map(<[String]>::to_vec),
+        host: request.session.peer.ip(),
+    })
 }
 
 /// Whether the client is authorized for its transactional id. Only a request with a transactional batch needs that.
