@@ -299,3 +299,79 @@ def test_a_replay_lists_every_target_and_skips_internal_topics(own_broker):
         words = ["dead-letters", "replay", "letters", "--topic", "usage", "--topic", "ledger", "--topic", "_schemas"]
         assert "target topics: ledger, usage\n" in run([release_binary(), *words, "--bootstrap-server", broker.bootstrap])
         assert [end_offset(connection, name) for name in ("usage", "ledger", "_schemas")] == [1000, 1, schemas]
+
+
+def stored_values(cluster, topic: str) -> list[str]:
+    return cluster.command("consume", topic, "--exit-at-end").split()
+
+
+def writer_of(cluster, *topics: str) -> str:
+    user = cluster.new_user()
+    cluster.allow(user, "--operation", "Write", *(word for topic in topics for word in ("--topic", topic)))
+    return user
+
+
+def test_a_forged_dead_letter_waits_until_its_writer_is_trusted(production, topics, topic_name):
+    (bills, letters), usage = topics, production.create_topic(topic_name("usage"))
+    gateway = writer_of(production, usage, letters)
+    append(production, letters, letter(bills, b"first"))
+    [stamp, *_] = json.loads(production.command("consume", letters, "--exit-at-end", "--format", "json"))["headers"]
+    assert stamp["key"] == "dead_letter.stamp"
+
+    # They name another sender and copy its stamp. The progress could not list so many offsets.
+    forged = letter(bills, *[b"forged"] * 150, user="User:admin")
+    forged.headers.insert(0, (stamp["key"].encode(), stamp["value"].encode()))
+    append(production, letters, forged, letter(usage, b"own"), user=gateway)
+    append(production, letters, letter(bills, b"last"))
+    shown = json.loads(production.command("dead-letters", "show", letters, "-n", "200", "--output", "json"))
+    assert {(found["user"], found["writer"]) for found in shown if found["value"] == "forged"} == {("User:admin", f"User:{gateway}")}
+
+    done = replay(production, letters, bills, "--topic", usage, "--yes", "--force")
+    assert done["untrusted"] == [{"writer": f"User:{gateway}", "letters": 150, "targets": [bills]}]
+    assert stored_values(production, bills) == ["first", "last"]
+    assert stored_values(production, usage) == ["own"]
+
+    words = ("dead-letters", "replay", letters, "--topic", bills)
+    assert f"may not write {bills}; --trust User:{gateway} sends them" in production.command(*words, "--dry-run")
+    assert "User:NAME or unknown" in production.run(*words, "--trust", gateway).stderr
+    assert replay(production, letters, bills, "--trust", "User:admin", "--trust", "unknown")["sent"] == 0
+
+    # Trusting it sends what was held back, once, and nothing else again.
+    trusting = ("--topic", usage, "--trust", f"User:{gateway}")
+    assert [replay(production, letters, bills, *trusting)["sent"] for _ in range(2)] == [150, 0]
+
+
+def test_the_console_replays_by_the_writers_present_permissions(production, validated):
+    topic, letters = validated
+    user = writer_of(production, topic, letters)
+    append(production, topic, Batch([b"invalid"]), user=user)
+    append(production, letters, letter(topic, b'{"n":1}'), user=user)
+    append(production, letters, letter("missing", b"{}"), user=writer_of(production, letters))
+    console = Rest(f"{production.http_url(production.non_owner(letters))}/api/v1", production.http_headers() | JSON, production.tls)
+
+    def says(body: dict) -> str:
+        status, effect = console.ask("POST", f"/dead-letters/{letters}/replay", body)
+        assert status == 200, effect
+        return "\n".join(effect["says"])
+
+    assert "2 dead letters will be replayed" in says({})
+
+    # The broker's own letter is still sent.
+    production.allow(user, "--deny", "--operation", "Write", "--topic", topic)
+    done = says({"execute": True})
+    assert "Replayed 1 of 1 dead letter." in done
+    assert f"their writer User:{user}, or you, may not write {topic}" in done
+    assert stored_values(production, topic) == []
+
+    says({"execute": True, "trust": [f"User:{user}"]})
+    assert stored_values(production, topic) == ['{"n":1}']
+
+
+def test_a_replay_does_not_vouch_for_a_dead_letter_inside_another(production, topics):
+    bills, letters = topics
+    nested = letter(bills, b"forged")
+    nested.headers += [(b"__dlq.errors.topic", letters.encode()), (b"__dlq.errors.group", b"workers")]
+    append(production, letters, nested, user=writer_of(production, letters))
+
+    assert replay(production, letters, letters)["sent"] == 1
+    assert replay(production, letters, bills)["sent"] == 0

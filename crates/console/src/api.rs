@@ -346,6 +346,11 @@ const ROUTES: &[Route] = &[
             ("topic", "string", "Only dead letters from this source topic."),
             ("reason", "string", "Only dead letters whose reason contains this text."),
             ("again", "boolean", "Whether to include dead letters that were replayed before."),
+            (
+                "trust",
+                "array",
+                "Writers whose dead letters are sent without their Write on the target: `User:NAME` or `unknown`.",
+            ),
             EXECUTE,
         ],
         gives: of::<Effect>,

@@ -97,6 +97,8 @@ pub enum Change {
         reason: Option<String>,
         /// Also those that were replayed before.
         again: bool,
+        /// The writers whose dead letters are sent although they may not write the target.
+        trusted: Vec<String>,
     },
     /// Changes ACLs, users or quotas.
     Access(AccessChange),
@@ -262,6 +264,7 @@ impl Change {
                 topic: fields.text("topic").map(str::to_owned),
                 reason: fields.text("reason").map(str::to_owned),
                 again: fields.is_set("again"),
+                trusted: fields.lines("trust"),
             }),
             _ => edit::parse(path, fields).transpose()?,
         })

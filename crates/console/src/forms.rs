@@ -196,6 +196,8 @@ fn replay(fields: &Fields) -> Html {
         input #topic name="topic" value=(typed(fields, "topic")) placeholder="all" spellcheck="false" autofocus;
         label for="reason" { "Reason contains" }
         input #reason name="reason" value=(typed(fields, "reason")) placeholder="anything" spellcheck="false";
+        label for="trust" { "Trusted writers " span.note { "one per line, as the preview names them; their dead letters are sent without their Write on the topic" } }
+        textarea #trust name="trust" rows="2" spellcheck="false" { (typed(fields, "trust")) }
         label { input type="checkbox" name="again" value="yes" checked[fields.is_set("again")]; " Include records that were already replayed" }
     }
 }

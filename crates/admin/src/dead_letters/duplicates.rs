@@ -34,6 +34,7 @@ impl Duplicates {
         let mut duplicates = Duplicates::default();
         if range.since.is_some() {
             let earlier = Range::between(Default::default(), range.starts.clone()).last(LOOK_BACK);
+            let earlier = Range { stamps: range.stamps.clone(), ..earlier };
             let mut reader = Reader::new(client, selection, &earlier, indicatif::ProgressBar::hidden()).await?;
             while let Some(letters) = reader.next().await? {
                 for letter in &letters {
@@ -56,6 +57,8 @@ impl Duplicates {
         letter.topic_offset.hash(&mut hasher);
         // With the content, forged or reused producer ids cannot suppress a different record.
         (&letter.key, &letter.value, letter.record_timestamp, letter.replays).hash(&mut hasher);
+        // Nor can a copy that is held back suppress the original.
+        letter.writer.name().hash(&mut hasher);
         let fingerprint = hasher.finish();
         if !self.seen.insert(fingerprint) {
             return false;

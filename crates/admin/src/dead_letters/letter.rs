@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
-use stream_client::{FetchedBatch, ProducerRecord};
-use stream_codec::batch::{RecordHeader, RecordView};
+use stream_client::{FetchedBatch, LetterWriter, ProducerRecord};
+use stream_codec::batch::{RecordHeader, RecordView, STAMP_HEADER};
 use stream_types::limits::TOPIC_NAME_CHARS_MAX;
 
 use super::reason::kind;
@@ -15,6 +15,8 @@ use crate::record::put;
 const PREFIX: &str = "dead_letter.";
 /// The same for a share group.
 const SHARE_PREFIX: &str = "__dlq.errors.";
+/// It makes a record a dead letter.
+const TOPIC: &str = "dead_letter.topic";
 /// How often the record was replayed. The broker copies it into the next dead letter, like every header of a record.
 const REPLAYS: &str = "dead_letter.replays";
 /// What deduplication compares in place of that count. Empty, the record is a repeat of its event.
@@ -32,6 +34,8 @@ pub struct Letter {
     pub offset: i64,
     /// When it was written.
     pub timestamp: i64,
+    /// Who wrote it. Everything below is that writer's claim.
+    pub writer: LetterWriter,
     /// The source topic and partition.
     pub topic: String,
     pub topic_partition: Option<i32>,
@@ -120,7 +124,7 @@ impl Letter {
                 Some(b"message") => self.error = text,
                 Some(_) => {}
                 None if header.key == REPLAYS => self.replays = text.parse().unwrap_or(0),
-                None if header.key == ATTEMPT => {}
+                None if header.key == ATTEMPT || header.key == STAMP_HEADER => {}
                 None => self.headers.push(header),
             }
         }
@@ -194,7 +198,11 @@ impl Letter {
 
     /// The record for its topic, with one more replay in its headers.
     pub fn record(&self) -> ProducerRecord {
+        // A replay must not write a dead letter: the operator's stamp would vouch for a target that the writer has chosen.
         let mut headers = self.headers.clone();
+        headers.retain(|header| header.key != TOPIC);
+
+        // As the last header, it also keeps the record from being the dead letter of a share group.
         let replays = self.replays.saturating_add(1).to_string();
         headers.push(RecordHeader { key: Bytes::from_static(REPLAYS.as_bytes()), value: Some(Bytes::from(replays)) });
         ProducerRecord {
@@ -232,6 +240,7 @@ impl Letter {
         object.insert("schema_id".into(), json!(self.schema_id));
         object.insert("user".into(), json!(self.user));
         object.insert("client_id".into(), json!(self.client_id));
+        object.insert("writer".into(), json!(self.writer.name()));
         object.insert("replays".into(), json!(self.replays));
         if let Some(group) = &self.group {
             object.insert("group".into(), json!(group));

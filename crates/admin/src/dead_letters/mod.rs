@@ -11,6 +11,8 @@ mod reason;
 mod replay;
 mod send;
 mod unattended;
+mod untrusted;
+mod writers;
 
 pub use count::{Counts, LetterCount, letters};
 pub use letter::Letter;

@@ -9,8 +9,10 @@ use stream_types::ErrorCode;
 use super::count::{Counts, letters};
 use super::duplicates::Duplicates;
 use super::letter::Letter;
-use super::progress::{Filter, Progress, REPLAYS_MAX};
+use super::progress::{Filter, Holds, Progress, REPLAYS_MAX};
 use super::read::{Range, Reader, Selection};
+use super::untrusted::Untrusted;
+use super::writers::{Verdicts, Writes};
 use crate::error::{AdminError, Tried};
 use crate::loss::LossCounter;
 use crate::purge::holds_cluster_state;
@@ -37,6 +39,10 @@ pub struct Plan {
     from_consumers: u64,
     /// Left out, because their share group does not copy records.
     without_record: u64,
+    /// Left out, because their writers may not write the target.
+    pub(super) untrusted: Untrusted,
+    /// Of those in `counts`.
+    pub(super) writes: Writes,
     /// The share groups whose dead letters are sent, by topic.
     share_groups: BTreeMap<String, BTreeSet<String>>,
     /// The other groups that consume those topics, as far as the user may see them.
@@ -55,6 +61,8 @@ pub struct Due {
     pub(super) is_again: bool,
     /// The dead letters before the range.
     pub(super) earlier: Duplicates,
+    /// `None` until the writers are authorized, and in a cluster without an authorizer.
+    pub(super) verdicts: Option<Verdicts>,
 }
 
 impl Due {
@@ -65,6 +73,16 @@ impl Due {
             && !letter.lacks_record()
             && !self.choice.needs_force(letter)
             && !self.was_sent(letter)
+            && self.trusts(letter)
+    }
+
+    /// What the progress has to keep for a later replay.
+    pub(super) fn holds(&self) -> Holds {
+        self.verdicts.as_ref().map(|verdicts| verdicts.holds.clone()).unwrap_or_default()
+    }
+
+    fn trusts(&self, letter: &Letter) -> bool {
+        self.verdicts.as_ref().is_none_or(|verdicts| verdicts.allows(letter))
     }
 
     fn was_sent(&self, letter: &Letter) -> bool {
@@ -126,6 +144,11 @@ impl Plan {
             *skipped += 1;
             return;
         }
+        if !due.trusts(letter) {
+            self.untrusted.add(letter);
+            return;
+        }
+        self.writes.add(letter);
         self.returned += u64::from(letter.replays > 0);
         self.counts.add(letter);
         self.topics.insert(letter.topic.clone());
@@ -161,6 +184,9 @@ impl Plan {
         if self.without_record > 0 {
             let count = letters(self.without_record);
             notes += &format!("{count} skipped: no copy of the record (errors.deadletterqueue.copy.record.enable)\n");
+        }
+        for note in self.untrusted.notes(has_flags) {
+            notes += &format!("{note}\n");
         }
         if !self.share_groups.is_empty() {
             let names: Vec<String> = self.other_groups.iter().map(|group| escaped(group)).collect();
@@ -198,6 +224,7 @@ impl Plan {
             "damaged": self.damaged,
             "from_consumers": self.from_consumers,
             "without_record": self.without_record,
+            "untrusted": self.untrusted.as_json(),
             "other_groups": self.other_groups,
             "targets": self.topics,
         })

@@ -1,10 +1,10 @@
 //! What earlier replays have sent, so that no dead letter is sent twice. A consumer group stores it: the metadata of each committed
 //! offset has the filter of each replay, and the offset that it reached.
 //!
-//! - A dead letter was sent if it matches the filter of a replay that passed it, and it was not rejected.
+//! - A dead letter was sent if it matches the filter of a replay that passed it, and it was neither rejected nor held back.
 //! - An offset without such metadata, as `groups reset-offsets` sets it, stands for everything before it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,27 @@ struct Replay {
     /// Offsets of letters that were refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     refused: Vec<i64>,
+    /// What it did not send because of the writer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    held: Vec<Hold>,
 }
+
+/// The letters of one writer that a replay held back in a partition.
+///
+/// A writer can add letters and targets at will, so neither their offsets nor their targets would fit into offset metadata.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Hold {
+    /// The writer's name.
+    pub(super) writer: String,
+    /// The offset of the first one.
+    pub(super) from: i64,
+    /// The targets whose letters were sent.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) except: BTreeSet<String>,
+}
+
+/// By partition.
+pub(super) type Holds = BTreeMap<i32, Vec<Hold>>;
 
 /// The earlier replays of each partition of a dead-letter topic.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -86,6 +106,25 @@ impl Filter {
     }
 }
 
+impl Hold {
+    fn has(&self, letter: &Letter) -> bool {
+        letter.offset >= self.from && letter.writer.name() == self.writer && !self.except.contains(&letter.topic)
+    }
+
+    /// Whether it has every letter that the other one has.
+    fn covers(&self, other: &Hold) -> bool {
+        self.writer == other.writer && self.from <= other.from && self.except.is_subset(&other.except)
+    }
+}
+
+impl Replay {
+    /// Whether the earlier one may be forgotten. It may not if it has sent a letter that this one held back.
+    fn replaces(&self, earlier: &Replay) -> bool {
+        let was_unsent = |hold: &Hold| hold.from >= earlier.to || earlier.held.iter().any(|known| known.covers(hold));
+        self.choice.covers(&earlier.choice) && earlier.to <= self.to && self.held.iter().all(was_unsent)
+    }
+}
+
 impl Progress {
     /// From the group's committed offsets.
     pub(super) async fn read(client: &Client, group: &str, topic: &str) -> Result<Progress, ClientError> {
@@ -95,7 +134,8 @@ impl Progress {
     }
 
     pub(super) fn was_sent(&self, letter: &Letter) -> bool {
-        self.passed_by(letter).any(|replay| replay.choice.has(letter))
+        self.passed_by(letter)
+            .any(|replay| replay.choice.has(letter) && !replay.held.iter().any(|hold| hold.has(letter)))
     }
 
     /// Whether a replay has sent it, or has reported it as skipped.
@@ -129,13 +169,14 @@ impl Progress {
         range
     }
 
-    /// Adds a replay that began at `starts` and has sent every match before `done`, except the rejected ones.
+    /// Adds a replay that began at `starts` and has sent every match before `done`, except the rejected and the held ones.
     pub(super) fn with(
         &self,
         choice: &Filter,
         starts: &BTreeMap<i32, i64>,
         done: &BTreeMap<i32, i64>,
         refused: &[(i32, i64)],
+        holds: &Holds,
     ) -> Progress {
         let mut memory = self.clone();
         for (partition, start) in starts {
@@ -146,16 +187,22 @@ impl Progress {
             }
             let Some(to) = done.get(partition).copied().filter(|to| to > start) else { continue };
             let own = refused.iter().filter(|(of, _)| of == partition);
-            let mut replay = Replay { choice: choice.clone(), to, refused: own.map(|(_, offset)| *offset).collect() };
+            let held = holds.get(partition).cloned().unwrap_or_default();
+            let mut replay =
+                Replay { choice: choice.clone(), to, refused: own.map(|(_, offset)| *offset).collect(), held };
             replay.refused.sort_unstable();
             if let Some(first_forgotten) = replay.refused.get(REFUSED_MAX).copied() {
                 replay.to = first_forgotten;
                 replay.refused.truncate(REFUSED_MAX);
             }
-            let is_known =
-                |known: &Replay| known.choice.covers(choice) && known.to >= replay.to && known.refused.is_empty();
+            let is_known = |known: &Replay| {
+                known.choice.covers(choice)
+                    && known.to >= replay.to
+                    && known.refused.is_empty()
+                    && known.held.is_empty()
+            };
             if !replays.iter().any(is_known) {
-                replays.retain(|known| !(choice.covers(&known.choice) && known.to <= replay.to));
+                replays.retain(|known| !replay.replaces(known));
                 replays.push(replay);
             }
         }
@@ -189,7 +236,7 @@ fn text(replays: &[Replay]) -> String {
 
 fn replays(committed: &CommittedOffset) -> Vec<Replay> {
     let everything =
-        || Replay { choice: Filter { forced: true, ..Filter::default() }, to: committed.offset, refused: Vec::new() };
+        || Replay { choice: Filter { forced: true, ..Filter::default() }, to: committed.offset, ..Replay::default() };
     serde_json::from_str(&committed.metadata).unwrap_or_else(|_| vec![everything()])
 }
 
@@ -209,7 +256,7 @@ mod tests {
     /// After a replay that came up to an offset of partition 0, kept and read again.
     fn after(memory: &Progress, choice: &Filter, to: i64, refused: &[i64]) -> Progress {
         let refused: Vec<(i32, i64)> = refused.iter().map(|offset| (0, *offset)).collect();
-        let memory = memory.with(choice, &[(0, 0)].into(), &[(0, to)].into(), &refused);
+        let memory = memory.with(choice, &[(0, 0)].into(), &[(0, to)].into(), &refused, &Holds::new());
         let read = |replays: &Vec<Replay>| {
             replays_of(&text(replays), replays.iter().map(|replay| replay.to).max().unwrap_or(0))
         };
@@ -250,8 +297,32 @@ mod tests {
         assert_eq!(memory.0[&0].len(), 2);
         assert_eq!(after(&memory, &choice(&["usage"], Some("a")), 11, &[]), memory);
         // Letters that are gone need no memory.
-        let gone = memory.with(&choice(&["usage"], None), &[(0, 20)].into(), &[(0, 20)].into(), &[]);
+        let gone = memory.with(&choice(&["usage"], None), &[(0, 20)].into(), &[(0, 20)].into(), &[], &Holds::new());
         assert_eq!(gone.0[&0], []);
+    }
+
+    #[test]
+    fn held_letters_stay_due_and_sent_ones_stay_sent() {
+        let replay = |memory: &Progress, to: i64, from: i64, except: &[&str]| {
+            let except = except.iter().map(|topic| (*topic).to_owned()).collect();
+            let holds = Holds::from([(0, vec![Hold { writer: "unknown".into(), from, except }])]);
+            memory.with(&Filter::default(), &[(0, 0)].into(), &[(0, to)].into(), &[], &holds)
+        };
+
+        // The second replay has no letter for `usage` left, so only the first one knows that it was sent.
+        let mut memory = replay(&Progress::default(), 10, 5, &["usage"]);
+        for to in [20, 30, 40] {
+            memory = replay(&memory, to, 5, &[]);
+        }
+        assert_eq!(memory.0[&0].len(), 2);
+        assert!(memory.was_sent(&letter("billing", "", 4)));
+        assert!(!memory.was_sent(&letter("billing", "", 5)));
+        assert!(memory.was_sent(&letter("usage", "", 7)));
+
+        // The writer is trusted.
+        memory = after(&memory, &Filter::default(), 40, &[]);
+        assert_eq!(memory.0[&0].len(), 1);
+        assert!(memory.was_sent(&letter("billing", "", 5)));
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use stream_client::{
-    Client, ConfigResource, Consumer, ConsumerOptions, FetchedBatch, Isolation, OffsetSpec, StartAt, wall_millis,
+    Client, ConfigResource, Consumer, ConsumerOptions, FetchedBatch, Isolation, OffsetSpec, StampRules, StartAt,
+    wall_millis,
 };
 use stream_types::ErrorCode;
 
@@ -56,6 +57,8 @@ pub struct Range {
     pub ends: BTreeMap<i32, i64>,
     /// Says which of these ends are those of open transactions.
     pub blocked_note: Option<String>,
+    /// Which stamps count. None does, except after [`Selection::range_with_stamps`].
+    pub stamps: StampRules,
 }
 
 impl Range {
@@ -188,7 +191,16 @@ impl Selection {
                 *end = offset(previewed).max(offset(&starts)).min(*end);
             }
         }
-        Ok(Some(Range { since, starts, ends, blocked_note }))
+        Ok(Some(Range { since, starts, ends, blocked_note, stamps: StampRules::default() }))
+    }
+
+    /// As [`Selection::range`], for a reader that tells who wrote each letter.
+    pub async fn range_with_stamps(&self, client: &Client) -> Result<Option<Range>, AdminError> {
+        let Some(range) = Box::pin(self.range(client)).await? else { return Ok(None) };
+
+        let name = self.topic();
+        let stamps = client.stamp_rules(name).await.tried(|| format!("reading dead letters of topic '{name}'"))?;
+        Ok(Some(Range { stamps, ..range }))
     }
 
     fn since(&self) -> Result<Option<i64>, AdminError> {
@@ -207,6 +219,7 @@ impl Selection {
 pub struct Reader<'a> {
     selection: &'a Selection,
     since: Option<i64>,
+    stamps: StampRules,
     consumer: Consumer,
     ends: BTreeMap<i32, i64>,
     bar: indicatif::ProgressBar,
@@ -245,7 +258,15 @@ impl<'a> Reader<'a> {
         let starts: Vec<_> =
             starts.map(|(partition, start)| (topic.to_owned(), *partition, StartAt::Offset(*start))).collect();
         consumer.assign(&starts).await.tried(|| format!("reading dead letters of topic '{topic}'"))?;
-        Ok(Reader { selection, since: range.since, consumer, ends, bar, skipped_records: 0 })
+        Ok(Reader {
+            selection,
+            since: range.since,
+            stamps: range.stamps.clone(),
+            consumer,
+            ends,
+            bar,
+            skipped_records: 0,
+        })
     }
 
     /// The letters of the next batch, which may be none; nothing at the end.
@@ -266,9 +287,10 @@ impl<'a> Reader<'a> {
                 continue;
             }
             self.bar.inc(1);
+            let writer = self.stamps.writer(fetched.partition, offset, &record.headers);
             match Letter::read(fetched, record) {
                 Some(letter) if self.since.is_some_and(|since| letter.timestamp < since) => {}
-                Some(letter) if self.selection.wants(&letter) => letters.push(letter),
+                Some(letter) if self.selection.wants(&letter) => letters.push(Letter { writer, ..letter }),
                 Some(_) => {}
                 None => self.skipped_records += 1,
             }

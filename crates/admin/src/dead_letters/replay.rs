@@ -1,4 +1,4 @@
-//! Replays dead letters. They are read twice: once for the plan, and once to be sent. They stay where they are, and a group
+//! Replays dead letters. They are read for the plan, and again to be sent. They stay where they are, and a group
 //! tracks which were sent. A replay is the only member of that group while it sends, so replays run one at a time.
 
 use std::collections::BTreeMap;
@@ -9,9 +9,10 @@ use stream_client::{Client, GroupLock};
 use super::count::Counts;
 use super::duplicates::Duplicates;
 use super::plan::{Destination, Due, Plan, Watch, destinations};
-use super::progress::{Filter, Progress, REPLAY_GROUP, is_unusable_group};
+use super::progress::{Filter, Holds, Progress, REPLAY_GROUP, is_unusable_group};
 use super::read::{Range, Reader, Selection};
 use super::send::Sender;
+use super::writers::check_trusted;
 use crate::error::{AdminError, Tried};
 
 /// How long a replay waits for another one. Both are longer than the session timeout of a replay that was killed.
@@ -29,6 +30,8 @@ pub struct ReplayOptions {
     pub again: bool,
     /// Also records that were replayed three times, truncated events and undecodable bodies.
     pub force: bool,
+    /// The writers whose dead letters are sent although they may not write the target: principals, or `unknown`.
+    pub trusted: Vec<String>,
 }
 
 /// A replay that may begin.
@@ -54,7 +57,8 @@ pub struct Outcome {
 impl Replay {
     /// None if there is no dead-letter topic yet.
     pub async fn prepare(client: &Client, options: &ReplayOptions) -> Result<Option<Replay>, AdminError> {
-        let Some(range) = options.selection.range(client).await? else { return Ok(None) };
+        check_trusted(&options.trusted)?;
+        let Some(range) = options.selection.range_with_stamps(client).await? else { return Ok(None) };
         if options.group != REPLAY_GROUP && matches!(client.find_share_group(&options.group).await, Ok(Some(_))) {
             let group = &options.group;
             return Err(AdminError::usage(format!(
@@ -62,8 +66,8 @@ impl Replay {
                  group's dead letters, use --reason 'group {group}:'"
             )));
         }
-        let due = due(client, options, &range).await?;
-        let plan = Plan::make(client, &options.selection, &range, &due).await?;
+        let mut due = due(client, options, &range).await?;
+        let plan = Box::pin(authorized_plan(client, options, &range, &mut due)).await?;
         let destinations = destinations(client, &plan.topics).await?;
         Ok(Some(Replay { range, due, plan, destinations }))
     }
@@ -84,11 +88,11 @@ impl Replay {
 
     /// Plans again if the group's offsets changed after the preview.
     async fn refresh(&mut self, client: &Client, options: &ReplayOptions) -> Result<(), AdminError> {
-        let due = due(client, options, &self.range).await?;
+        let mut due = due(client, options, &self.range).await?;
         if due.memory == self.due.memory {
             return Ok(());
         }
-        let plan = Plan::make(client, &options.selection, &self.range, &due).await?;
+        let plan = Box::pin(authorized_plan(client, options, &self.range, &mut due)).await?;
         if !plan.topics.is_subset(&self.plan.topics) {
             let reason = format!("group '{}' was reset after the preview; run the replay again", options.group);
             return Err(AdminError::refused("replaying dead letters", reason));
@@ -160,7 +164,7 @@ async fn due(client: &Client, options: &ReplayOptions, range: &Range) -> Result<
         }
         memory => (memory.tried(|| format!("reading replay progress from group '{group}'"))?, None),
     };
-    if !memory.with(&choice, &range.starts, &range.ends, &[]).fits() {
+    if !memory.with(&choice, &range.starts, &range.ends, &[], &Holds::new()).fits() {
         let reason = format!(
             "group '{group}' cannot track another filter; replay all dead letters of a topic once, without --reason \
              and --since, or use another --group"
@@ -168,7 +172,38 @@ async fn due(client: &Client, options: &ReplayOptions, range: &Range) -> Result<
         return Err(AdminError::refused("selecting dead letters", reason));
     }
     let earlier = Duplicates::before(client, selection, range).await?;
-    Ok(Due { choice, memory, forgotten, is_again: options.again, earlier })
+    Ok(Due { choice, memory, forgotten, is_again: options.again, earlier, verdicts: None })
+}
+
+/// Plans the letters whose writers may write their targets, and adds those verdicts to `due`.
+async fn authorized_plan(
+    client: &Client,
+    options: &ReplayOptions,
+    range: &Range,
+    due: &mut Due,
+) -> Result<Plan, AdminError> {
+    let selection = &options.selection;
+    let plan = Plan::make(client, selection, range, due).await?;
+    if range.stamps.allows_everyone {
+        return Ok(plan);
+    }
+
+    // The writers are known only now. If all of them are allowed, the letters need not be read again.
+    due.verdicts = Some(plan.writes.authorize(client, selection.topic(), &options.trusted).await?);
+    let holds = due.holds();
+    if holds.is_empty() {
+        return Ok(plan);
+    }
+
+    if !due.memory.with(&due.choice, &range.starts, &range.ends, &[], &holds).fits() {
+        let reason = format!(
+            "group '{}' cannot track so many writers that may not write their targets; select fewer dead letters, \
+             or use another --group",
+            options.group
+        );
+        return Err(AdminError::refused("selecting dead letters", reason));
+    }
+    Plan::make(client, selection, range, due).await
 }
 
 /// Commits the progress of a replay.
@@ -185,7 +220,7 @@ struct ProgressWriter<'a> {
 impl ProgressWriter<'_> {
     async fn write(&self, done: &BTreeMap<i32, i64>, refused: &[(i32, i64)]) -> Result<(), AdminError> {
         let Some(lock) = self.lock else { return Ok(()) };
-        let memory = self.due.memory.with(&self.due.choice, &self.range.starts, done, refused);
+        let memory = self.due.memory.with(&self.due.choice, &self.range.starts, done, refused, &self.due.holds());
         memory.write(lock, self.group, self.topic).await
     }
 }

@@ -63,6 +63,8 @@ pub struct LettersToReplay<'a> {
     pub reason: Option<&'a str>,
     /// Also those that were replayed before.
     pub again: bool,
+    /// See [`ReplayOptions::trusted`].
+    pub trusted: &'a [String],
     /// Only those before the [`Replayed::ends`] of a preview.
     pub ends: Option<&'a BTreeMap<i32, i64>>,
 }
@@ -76,6 +78,8 @@ pub struct Replayed {
     pub ends: BTreeMap<i32, i64>,
     /// Remarks, one per line.
     pub notes: Vec<String>,
+    /// Those of them that name the writers whose dead letters are held back.
+    pub untrusted: Vec<String>,
     /// How many were sent.
     pub sent: u64,
     /// Why some were rejected, if they were.
@@ -98,13 +102,20 @@ pub async fn replay_letters(
     let mut selection = Selection::of(wanted.letters, &sources);
     selection.reason = wanted.reason.map(str::to_owned);
     selection.ends = wanted.ends.cloned();
-    let options = ReplayOptions { selection, group: REPLAY_GROUP.to_owned(), again: wanted.again, force: false };
+    let options = ReplayOptions {
+        selection,
+        group: REPLAY_GROUP.to_owned(),
+        again: wanted.again,
+        force: false,
+        trusted: wanted.trusted.to_vec(),
+    };
     let Some(mut replay) = Replay::prepare(client, &options).await? else { return Ok(Replayed::default()) };
     let notes = replay.plan.notes(false);
     let mut replayed = Replayed {
         due: replay.plan.counts.listed(),
         ends: replay.range.ends.clone(),
         notes: notes.lines().map(str::to_owned).collect(),
+        untrusted: replay.plan.untrusted.notes(false),
         ..Replayed::default()
     };
     replayed.notes.extend(replay.range.blocked_note.iter().map(|note| format!("Note: {note}")));

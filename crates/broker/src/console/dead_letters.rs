@@ -136,7 +136,7 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
         false => why,
     };
     let replayed = block_on(wait, replay).map_err(|why| Refused::unavailable(late(why)))?;
-    let Replayed { due, ends, notes, sent, refusal, again } = replayed.map_err(admin_refusal)?;
+    let Replayed { due, ends, notes, untrusted, sent, refusal, again } = replayed.map_err(admin_refusal)?;
     if due.is_empty() {
         let why = if notes.is_empty() {
             "There are no such dead letters.".to_owned()
@@ -158,6 +158,7 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
     let mut effect = Effect::default();
     if executes {
         effect.says.push(format!("Replayed {sent} of {letters}."));
+        effect.says.extend(untrusted);
         if !again.is_empty() {
             effect.says.push("These failed validation again, and are new dead letters:".to_owned());
             effect.says.extend(again.iter().map(line));

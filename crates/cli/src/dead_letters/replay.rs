@@ -20,7 +20,9 @@ Examples:
       what would be sent, and why it failed
   hanzo-stream dead-letters replay --topic llm_usage --reason /tokens
   hanzo-stream dead-letters replay --topic llm_usage --again --yes
-      includes dead letters that were replayed before";
+      includes dead letters that were replayed before
+  hanzo-stream dead-letters replay --topic llm_usage --trust User:billing-aggregator
+      includes those of a consumer that may only read llm_usage";
 
 /// Arguments of `dead-letters replay`.
 #[derive(Debug, Args)]
@@ -38,6 +40,9 @@ pub struct ReplayArguments {
     /// Also replay truncated events, undecodable bodies, and records that were already replayed three times
     #[arg(long)]
     force: bool,
+    /// Also replay the dead letters of this writer, which may not write their topic: User:NAME, or unknown; may be repeated
+    #[arg(long = "trust", value_name = "WRITER")]
+    trusted: Vec<String>,
     /// Only show what would be sent
     #[arg(long)]
     dry_run: bool,
@@ -50,8 +55,9 @@ pub struct ReplayArguments {
 
 pub(crate) async fn run(arguments: ReplayArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    let ReplayArguments { group, again, force, .. } = arguments;
-    let options = ReplayOptions { selection: arguments.selection.resolve(&client).await?, group, again, force };
+    let ReplayArguments { group, again, force, trusted, .. } = arguments;
+    let options =
+        ReplayOptions { selection: arguments.selection.resolve(&client).await?, group, again, force, trusted };
     let (options, is_json) = (&options, arguments.connection.is_json());
     let Some(mut replay) = Replay::prepare(&client, options).await? else {
         return if is_json {

@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 use clap::Args;
 use serde_json::Value;
 use stream_admin::dead_letters::{Letter, Range, Reader, Selection};
-use stream_client::Client;
+use stream_client::{Client, LetterWriter};
 
 use super::selection::{SelectionArguments, none_such, none_yet};
 use crate::connection::ConnectionArguments;
@@ -66,7 +66,7 @@ pub(crate) async fn run(arguments: ShowArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     let selection = arguments.selection.resolve(&client).await?;
     let selection = &selection;
-    let range = selection.range(&client).await?;
+    let range = selection.range_with_stamps(&client).await?;
     let last = match &range {
         Some(range) => find(&client, selection, range, arguments.max_letters as usize).await?,
         None => Last::default(),
@@ -133,6 +133,10 @@ fn as_text(letter: &Letter, topic: &str, chars_max: usize) -> String {
     } else if !letter.is_from_consumer {
         line("sender", text(&format!("{}, client {}", letter.user, letter.client_id)));
     }
+    // Unless the broker wrote the letter, the lines above are only claims.
+    if letter.writer != LetterWriter::Broker {
+        line("writer", text(letter.writer.name()));
+    }
     line("key", shown(letter.key.as_deref()));
     for header in &letter.headers {
         line("header", format!("{}={}", shown(Some(&header.key)), shown(header.value.as_deref())));
@@ -183,6 +187,7 @@ mod tests {
 usage-2  1970-01-01T00:00:00.002Z
   reason  /n: null is wrong
   sender  User:ada, client gate\\u{7}way
+  writer  unknown
   key     -
   value   \\u{0}{\"n\"...
   stored  partition 0 of dead_letter, offset 4, replayed once before

@@ -7,6 +7,7 @@ mod backup;
 mod backup_lag;
 mod backup_restart;
 mod client_failover;
+mod dead_letters;
 mod decisions;
 mod deletion;
 mod derived_state;
