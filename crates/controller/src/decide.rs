@@ -86,6 +86,11 @@ impl<Token> QuorumController<Token> {
 
     /// Computes a command's records and reply, without changing any state.
     fn handle_command(&self, now: Now, random: &mut dyn RandomSource, command: &Command) -> Decision {
+        if let Command::Audited(audited) = command {
+            let decision = self.handle_command(now, random, &audited.command);
+            return self.record_events(now, random, audited, decision);
+        }
+
         let controller = Controller::new(Arc::clone(&self.speculative), Arc::clone(&self.static_config))
             .with_candidates(self.candidates_for(now.monotonic, command));
         let decision = controller.handle(now, random, command);

@@ -11,6 +11,7 @@
 
 mod addresses;
 mod advance;
+mod audit;
 mod candidates;
 mod decide;
 mod error;
@@ -35,6 +36,7 @@ use candidates::Reports;
 use sessions::Sessions;
 use snapshot::Snapshots;
 
+pub use audit::DescribeChange;
 pub use error::ControllerError;
 pub use identity::is_expected_node;
 pub use sessions::{FenceCause, Fenced};
@@ -64,6 +66,7 @@ pub struct QuorumController<Token> {
     reports: Reports,
     /// The controller listeners that this node knows.
     endpoints: BTreeMap<NodeId, Endpoint>,
+    describe_change: DescribeChange,
 }
 
 /// A reply that waits for its entry.
@@ -142,6 +145,7 @@ impl<Token> QuorumController<Token> {
             sessions: Sessions::default(),
             reports: Reports::new(),
             endpoints: BTreeMap::new(),
+            describe_change: |_, _| Vec::new(),
         }
     }
 

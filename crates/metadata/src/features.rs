@@ -64,7 +64,7 @@ pub fn term_record(random: &mut dyn RandomSource) -> MetadataRecord {
     ControllerTermRecord { term_id: random_id(random), offset: 0 }.into()
 }
 
-fn random_id(random: &mut dyn RandomSource) -> Uuid {
+pub(crate) fn random_id(random: &mut dyn RandomSource) -> Uuid {
     let mut bytes = [0; 16];
     random.fill(&mut bytes);
     Uuid::from_random(bytes)

@@ -12,16 +12,16 @@ use stream_codec::{DecodeError, Decoder, EncodeError, Encoder, Message};
 
 use crate::error::MetadataError;
 use stream_codec::stored::metadata::{
-    AbortTransactionRecord, AccessControlEntryRecord, ArchiveProgressRecord, BeginTransactionRecord,
+    AbortTransactionRecord, AccessControlEntryRecord, ArchiveProgressRecord, AuditRecord, BeginTransactionRecord,
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, ConsoleSessionRecord,
     ControllerTermRecord, DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord,
     FenceBrokerRecord, FoundingIdRecord, MirrorMarkRecord, MirrorPartitionRecord, MirrorSourceRecord,
     MirrorTopicRecord, NoOpRecord, PartitionChangeRecord, PartitionEpochsRecord, PartitionRecord,
     PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,
-    RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord, RemoveTopicRecord,
-    RemoveUserScramCredentialRecord, StoreClaimRecord, StoreCloneRecord, StoreGenerationRecord, TieredManifestRecord,
-    TieredTopicRemovalRecord, TopicRecord, TopicRestoreRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
-    UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
+    RemoveAccessControlEntryRecord, RemoveAuditRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord,
+    RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreClaimRecord, StoreCloneRecord, StoreGenerationRecord,
+    TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord, TopicRestoreRecord, UnfenceBrokerRecord,
+    UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -112,6 +112,8 @@ metadata_records! {
     10200 PartitionRecovery(PartitionRecoveryRecord)
     10300 ConsoleSession(ConsoleSessionRecord)
     10301 RemoveConsoleSession(RemoveConsoleSessionRecord)
+    10400 Audit(AuditRecord)
+    10401 RemoveAudit(RemoveAuditRecord)
     10500 ArchiveProgress(ArchiveProgressRecord)
     10600 StoreGeneration(StoreGenerationRecord)
     10601 StoreClaim(StoreClaimRecord)

@@ -37,7 +37,7 @@ pub(super) fn record(bytes: Bytes) -> String {
             BeginTransactionRecord EndTransactionRecord AbortTransactionRecord RemoveDelegationTokenRecord
             RegisterControllerRecord UnregisterControllerRecord ClearElrRecord DeclaredAclsRecord StoreGenerationRecord
             PartitionRecoveryRecord ConsoleSessionRecord RemoveConsoleSessionRecord FoundingIdRecord StoreClaimRecord
-            StoreCloneRecord ControllerTermRecord)
+            StoreCloneRecord ControllerTermRecord AuditRecord RemoveAuditRecord)
     });
     read.unwrap_or_else(|error| format!("unreadable: {error}"))
 }

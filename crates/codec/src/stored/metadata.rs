@@ -379,6 +379,26 @@ messages! {
         leader_epoch: i32;
     }
 
+    /// Ours: the audit events of the change in the same entry. The principal is empty if the node has acted by itself.
+    AuditRecord, versions 0..=0, flexible 0 {
+        id: Uuid;
+        node_id: i32;
+        timestamp: i64;
+        principal: Str;
+        address: Str;
+        listener: Str;
+        events: Vec<AuditEvent>;
+    }
+    AuditEvent {
+        action: Str;
+        what: Str;
+    }
+
+    /// Ours: a broker has reported the events of these audit records.
+    RemoveAuditRecord, versions 0..=0, flexible 0 {
+        ids: Vec<Uuid>;
+    }
+
     /// Ours: a console session has ended.
     RemoveConsoleSessionRecord, versions 0..=0, flexible 0 {
         id: Str;
@@ -451,6 +471,8 @@ metadata_records! {
     10200 PartitionRecoveryRecord;
     10300 ConsoleSessionRecord;
     10301 RemoveConsoleSessionRecord;
+    10400 AuditRecord;
+    10401 RemoveAuditRecord;
     10500 ArchiveProgressRecord;
     10600 StoreGenerationRecord;
     10601 StoreClaimRecord;

@@ -13,6 +13,7 @@ mod alter_configs;
 mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_user_scram_credentials;
+mod audit;
 mod claim_store;
 mod commit_archive;
 mod console_sessions;
@@ -51,7 +52,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use stream_types::{ErrorCode, Now};
+use stream_types::{ErrorCode, Now, Uuid};
 
 use crate::config_def::StaticConfig;
 use crate::image::MetadataImage;
@@ -67,6 +68,7 @@ pub use alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsReply, PartitionReassignment,
 };
 pub use alter_user_scram_credentials::{AlterUserScramCredentials, AlterUserScramCredentialsReply, ScramUpsertion};
+pub use audit::AuditedCommand;
 pub use claim_store::ClaimStore;
 pub use commit_archive::CommitArchive;
 pub use console_sessions::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
@@ -182,6 +184,8 @@ pub enum Command {
     RestoreTopic(RestoreTopic),
     ReportReplica(ReportReplica),
     ReportReplicaLimit(ReportReplicaLimit),
+    Audited(Box<AuditedCommand>),
+    ConfirmAudit(Vec<Uuid>),
 }
 
 /// The controller's answer to the command of the same name.
@@ -229,6 +233,12 @@ pub enum Reply {
     RestoreTopic(Result<(), ApiError>),
     ReportReplica(BrokerReply),
     ReportReplicaLimit(BrokerReply),
+    /// The reply of the enclosed command. Its entry has the first `recorded_events` of its audit events.
+    Audited {
+        recorded_events: usize,
+        reply: Box<Reply>,
+    },
+    ConfirmAudit(()),
 }
 
 /// Records to append together, and the reply to give once they are committed.
@@ -318,6 +328,9 @@ impl Controller {
             Command::GrowInternalTopics(c) => self.grow_internal_topics(c).map(Reply::GrowInternalTopics),
             Command::AlterConsoleSession(c) => self.alter_console_session(now, c).map(Reply::AlterConsoleSession),
             Command::UpdateFeatures(c) => self.update_features(c).map(Reply::UpdateFeatures),
+            // The caller describes the change, and passes the decision to `record_events`.
+            Command::Audited(c) => self.handle(now, random, &c.command),
+            Command::ConfirmAudit(ids) => self.confirm_audit(ids).map(Reply::ConfirmAudit),
         }
     }
 }

@@ -10,6 +10,7 @@
 mod acls;
 mod archive;
 mod archive_gap;
+mod audit;
 mod changes;
 mod cluster;
 mod configs;
@@ -35,6 +36,7 @@ pub use acls::Acls;
 pub(crate) use archive::archive_record;
 pub use archive::{ARCHIVE_GROUP_KEY, ARCHIVE_INTERVAL_KEY, ARCHIVE_KEY, ArchiveSettings};
 pub use archive_gap::{ARCHIVE_GAP_KEY, ArchiveGap};
+pub use audit::{AuditedClient, RecordedChange};
 pub use changes::TopicChanges;
 pub(crate) use cluster::holds;
 pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, SecurityProtocol, SupportedVersions};
@@ -68,6 +70,7 @@ pub struct MetadataImage {
     pub(crate) topic_restores: Arc<BTreeMap<Uuid, TopicRestore>>,
     pub(crate) features: Arc<BTreeMap<String, i16>>,
     pub(crate) security: Arc<SecurityImage>,
+    pub(crate) audit: Arc<audit::AuditImage>,
     pub(crate) next_producer_id: i64,
     pub(crate) store_generation: u64,
     pub(crate) store_claim: StoreClaim,

@@ -81,6 +81,8 @@ impl MetadataImage {
             MetadataRecord::StoreClaim(record) => self.replay_store_claim(record),
             MetadataRecord::TopicRestore(record) => self.replay_topic_restore(record)?,
             MetadataRecord::StoreClone(_) => self.is_clone = true,
+            MetadataRecord::Audit(record) => self.replay_audit(record),
+            MetadataRecord::RemoveAudit(record) => self.replay_remove_audit(record),
             MetadataRecord::AccessControlEntry(_)
             | MetadataRecord::RemoveAccessControlEntry(_)
             | MetadataRecord::DeclaredAcls(_)

@@ -34,6 +34,7 @@ impl MetadataImage {
             .chain(self.mirror_records())
             .chain(self.topic_restores.iter().map(|(id, restore)| restore.to_record(*id)))
             .chain(self.security_records())
+            .chain(self.recorded_changes().map(|change| change.to_record()))
             .chain(producer_ids)
             .chain(self.founding_id.map(|founding_id| FoundingIdRecord { founding_id }.into()))
             .chain(self.store_records())

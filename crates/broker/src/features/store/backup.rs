@@ -186,10 +186,13 @@ impl EncodedImage {
         }
 
         // Otherwise each backup would be a change for the next one: it renews the claim, which its term counts. A
-        // restore drops both.
-        let records = image
-            .records()
-            .filter(|record| !matches!(record, MetadataRecord::StoreClaim(_) | MetadataRecord::ControllerTerm(_)));
+        // restore drops both. Audit events are confirmed a moment later, and a restore or a clone would repeat them.
+        let records = image.records().filter(|record| {
+            !matches!(
+                record,
+                MetadataRecord::StoreClaim(_) | MetadataRecord::ControllerTerm(_) | MetadataRecord::Audit(_)
+            )
+        });
         let records = encode_entry(records).map_err(|error| format!("cannot encode the metadata: {error}"))?;
 
         *last = Some((Arc::clone(image), records.clone()));

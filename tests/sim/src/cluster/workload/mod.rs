@@ -98,6 +98,8 @@ pub fn outcome(reply: &Reply) -> &'static str {
         | Reply::DeleteAcls(_)
         | Reply::AlterClientQuotas(_)
         | Reply::ClaimStore(())
+        | Reply::Audited { .. }
+        | Reply::ConfirmAudit(())
         | Reply::CommitArchive(_)
         | Reply::StepAside(_)
         | Reply::ReportReplica(_)
