@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::{Command, Reply};
+use stream_metadata::Command;
 
 use crate::broker::Broker;
 
@@ -14,14 +14,8 @@ pub(super) fn start(broker: &Arc<Broker>) {
     let (context, broker, interval) = (&broker.context, Arc::clone(broker), broker.config.tokens.check_interval);
     context.spawn("token expiry", async move {
         while broker.stopping.sleep(interval).await {
-            match broker.controller.submit(Command::RemoveExpiredTokens).await {
-                Ok(Reply::RemoveExpiredTokens(ids)) => {
-                    for id in ids {
-                        broker.audit.changed_by_broker("ExpireDelegationToken", format_args!("token {id} has expired"));
-                    }
-                }
-                Ok(_) => {}
-                Err(error) => tracing::debug!("cannot remove expired delegation tokens yet: {error}"),
+            if let Err(error) = broker.audit.submit_as_broker(&broker.context, Command::RemoveExpiredTokens).await {
+                tracing::debug!("cannot remove expired delegation tokens yet: {error}");
             }
         }
     });

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::commands::AlterUserScramCredentials;
-use stream_metadata::{Command, MetadataImage, Reply};
+use stream_metadata::{Command, MetadataImage};
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
@@ -77,11 +77,6 @@ async fn delete(broker: &Broker, credentials: Vec<StoredCredential>) -> Option<(
         anonymous_listeners: None,
         expected_salts: Some(salts),
     };
-    let reply = broker.controller.submit(Command::AlterUserScramCredentials(command)).await;
-    let Ok(Reply::AlterUserScramCredentials(reply)) = reply else { return None };
-    for (user, _) in reply.users.iter().filter(|(_, outcome)| outcome.is_ok()) {
-        let what = format_args!("user {user}: removed the stored credentials that equal its declared password");
-        broker.audit.changed_by_broker("AlterUserScramCredentials", what);
-    }
+    broker.audit.submit_as_broker(&broker.context, Command::AlterUserScramCredentials(command)).await.ok()?;
     Some(())
 }

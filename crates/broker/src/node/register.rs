@@ -269,11 +269,8 @@ pub(super) async fn declare_acls(broker: &Arc<Broker>) -> Result<(), NodeError> 
     if !broker.config.roles.broker || acls.is_empty() && broker.image().security().declared_acls.is_empty() {
         return Ok(());
     }
-    match broker.controller.submit(Command::DeclareAcls(DeclareAcls { acls })).await {
+    match broker.audit.submit_as_broker(&broker.context, Command::DeclareAcls(DeclareAcls { acls })).await {
         Ok(Reply::DeclareAcls(DeclareAclsReply { added, removed })) => {
-            for (action, acls) in [("CreateAcls", &added), ("DeleteAcls", &removed)] {
-                acls.iter().for_each(|acl| broker.audit.changed_by_broker(action, stream_config::acl_text(acl)));
-            }
             if added.len() + removed.len() > 0 {
                 tracing::info!("the catalog file added {} ACLs and removed {}", added.len(), removed.len());
             }

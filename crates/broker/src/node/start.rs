@@ -46,7 +46,7 @@ use crate::fetch_sessions::FetchSessions;
 use crate::http::{capture, registry, rest};
 use crate::net::{self, BoundListener, ConnectionQuotas, ListenerInfo, ListenerTls, Memory};
 use crate::quorum_driver::{self, ControllerStart};
-use crate::security::audit::AuditTrail;
+use crate::security::audit::{AuditTrail, describe_change};
 use crate::security::bearer_keys::BearerKeys;
 use crate::security::credentials::Credentials;
 use crate::security::delegation_tokens::DelegationTokens;
@@ -404,6 +404,7 @@ fn start_controller(
         peers: cluster::peer_settings(config, &data_dir.cluster_id),
         session_timeout: config.cluster.session_timeout,
         snapshot_limits: config.cluster.snapshot_limits,
+        describe_change,
         published,
     });
     let controller = started.map_err(|error| {

@@ -90,7 +90,7 @@ async fn stop(
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     // After the connections, whose last requests can add events.
-    broker.audit.finish().await;
+    broker.audit.finish(&broker.context).await;
     if is_handed_over {
         membership::unlist(broker).await;
     }

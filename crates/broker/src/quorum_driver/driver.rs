@@ -12,7 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stream_controller::{Parked, QuorumController, Refused, SnapshotLimits, Turn};
+use stream_controller::{DescribeChange, Parked, QuorumController, Refused, SnapshotLimits, Turn};
 use stream_disk::Disk;
 use stream_host::{Host, spawn_thread};
 use stream_metadata::config_def::StaticConfig;
@@ -54,6 +54,8 @@ pub(crate) struct ControllerStart {
     /// `broker.session.timeout.ms`
     pub(crate) session_timeout: Duration,
     pub(crate) snapshot_limits: SnapshotLimits,
+    /// The audit events of a command.
+    pub(crate) describe_change: DescribeChange,
     /// Where committed images go.
     pub(crate) published: mpsc::Sender<Published>,
 }
@@ -111,7 +113,8 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     let mailbox = Arc::new(Mailbox::default());
     let peers = Arc::new(Peers::new(start.peers, Arc::clone(&mailbox) as Arc<dyn PeerListener>));
 
-    let controller = QuorumController::new(node, start.image, start.static_config, SNAPSHOT_ENTRIES);
+    let controller = QuorumController::new(node, start.image, start.static_config, SNAPSHOT_ENTRIES)
+        .with_audit(start.describe_change);
     let mut driver = Driver {
         host: Arc::clone(&start.host),
         controller: controller.with_session_timeout(start.session_timeout).with_snapshot_limits(start.snapshot_limits),

@@ -22,7 +22,7 @@ pub(crate) use handle::ControllerHandle;
 pub(crate) use members::MemberOutcome;
 pub(crate) use probe::UnreachableVoter;
 pub(crate) use publisher::Published;
-pub(crate) use submit::LEADERLESS_MAX;
+pub(crate) use submit::{LEADERLESS_MAX, REQUEST_TIMEOUT, Submission};
 
 #[cfg(test)]
 pub(crate) use mailbox::Decided;

@@ -16,7 +16,7 @@ use super::handle::ControllerHandle;
 use super::mailbox::Decided;
 
 /// How long a change may wait for a controller, as Kafka's brokers wait for theirs.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client's change waits while the quorum has no leader: longer than an election, and shorter than a client's timeout.
 pub(crate) const LEADERLESS_MAX: Duration = Duration::from_millis(2_500);
 /// How long the leader of the quorum may take to describe it.

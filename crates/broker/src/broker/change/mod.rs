@@ -21,7 +21,6 @@ use stream_types::ErrorCode;
 
 use super::Broker;
 use crate::net::Session;
-use crate::quorum_driver::LEADERLESS_MAX;
 use crate::security::audit::{ChangeError, request_bytes};
 use authorize::Rejected;
 
@@ -50,17 +49,11 @@ impl Broker {
 
         let context = Arc::clone(&self.context);
         let submitted = self.audit.run(session, request_bytes(&command), |change| async move {
-            let command = Arc::new(command);
-            let attempt = change.attempt_command(Arc::clone(&command), detail, context.image());
-            let submission = context.controller.commit(&command, LEADERLESS_MAX).await;
-
-            // At the commit, because the wait for this broker's own image can still time out.
-            attempt.end(submission.reply(), submission.has_lost_reply);
-            submission
+            change.commit(&context, command, detail).await
         });
         let submission = submitted.await.map_err(ChangeError::code)?;
 
-        let mut reply = self.controller.wait_until_applied(submission).await?;
+        let mut reply = self.audit.wait_until_logged(&self.context, submission).await?;
         rejected.add_to(&mut reply);
         Ok(reply)
     }

@@ -87,6 +87,25 @@ pub(super) fn of(command: &Command, reply: &Reply) -> (&'static str, Vec<String>
     }
 }
 
+/// The actions and texts of what a broker has changed by itself.
+pub(super) fn by_broker(reply: &Reply) -> Vec<(&'static str, String)> {
+    match reply {
+        Reply::DeclareAcls(declared) => {
+            let added = declared.added.iter().map(|acl| ("CreateAcls", stream_config::acl_text(acl)));
+            let removed = declared.removed.iter().map(|acl| ("DeleteAcls", stream_config::acl_text(acl)));
+            added.chain(removed).collect()
+        }
+        Reply::RemoveExpiredTokens(ids) => {
+            ids.iter().map(|id| ("ExpireDelegationToken", format!("token {id} has expired"))).collect()
+        }
+        Reply::AlterUserScramCredentials(reply) => {
+            let removed = "removed the stored credentials that equal its declared password";
+            granted(&reply.users).map(|user| ("AlterUserScramCredentials", format!("user {user}: {removed}"))).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 fn created(asked: &CreateTopics, reply: &CreateTopicsReply) -> Vec<String> {
     let mut texts = Vec::new();
     // What was created was named once.

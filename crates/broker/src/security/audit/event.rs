@@ -5,6 +5,7 @@ use std::mem::Discriminant;
 use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Map, Value};
+use stream_metadata::image::{AuditedClient, RecordedChange};
 use stream_security::Principal;
 use stream_security::acl::{Operation, ResourceType};
 
@@ -27,6 +28,16 @@ pub(super) struct Event {
     what: What,
     /// How often it happened again since it was reported.
     pub(super) repeated: u64,
+    /// Only an event from the metadata log has it.
+    identity: Option<Identity>,
+}
+
+/// What tells a repeat from a new event, and dates one that is logged late.
+#[derive(Clone, PartialEq, Debug)]
+struct Identity {
+    id: String,
+    /// Of the change (epoch milliseconds).
+    time: i64,
 }
 
 /// A kind of event, an address and a principal.
@@ -37,7 +48,7 @@ pub(super) type Source = (Discriminant<What>, Option<IpAddr>, Option<Principal>)
 pub(super) enum What {
     Denied { operation: Operation, resource_type: ResourceType, name: String },
     AuthenticationFailed { mechanism: String, reason: String },
-    Changed { action: &'static str, what: String },
+    Changed { action: String, what: String },
     Accessed { operation: Operation, topic: String },
     Browsed { event: &'static str, topic: String, what: String },
     LeftOut { events: u64, topic: Option<String> },
@@ -45,7 +56,7 @@ pub(super) enum What {
 
 impl Event {
     pub(super) fn new(principal: Option<Principal>, from: Option<SocketAddr>, listener: &str, what: What) -> Event {
-        Event { principal, from, listener: listener.to_owned(), what: what.shortened(), repeated: 0 }
+        Event { principal, from, listener: listener.to_owned(), what: what.shortened(), repeated: 0, identity: None }
     }
 
     /// An event of a connection whose principal is known.
@@ -55,7 +66,24 @@ impl Event {
 
     /// A change that the client of `session` has made.
     pub(super) fn changed(session: &Session, action: &'static str, what: impl Display) -> Event {
-        Event::of(session, What::Changed { action, what: what.to_string() })
+        Event::of(session, What::Changed { action: action.to_owned(), what: what.to_string() })
+    }
+
+    /// A change that this client has made, or the broker itself.
+    pub(super) fn changed_by(client: Option<&AuditedClient>, action: &str, what: String) -> Event {
+        let what = What::Changed { action: action.to_owned(), what };
+        match client {
+            Some(client) => Event::new(Some(principal_of(client)), client.address.parse().ok(), &client.listener, what),
+            None => Event::new(None, None, "", what),
+        }
+    }
+
+    /// The events that were committed with a metadata change.
+    pub(super) fn recorded(change: &RecordedChange) -> impl Iterator<Item = Event> {
+        change.events.iter().enumerate().map(move |(position, (action, what))| {
+            let identity = Identity { id: format!("{}.{position}", change.id), time: change.time.0 };
+            Event { identity: Some(identity), ..Event::changed_by(change.client.as_ref(), action, what.clone()) }
+        })
     }
 
     /// The same change, if it may or may not have happened. The mark is added after the text was shortened.
@@ -72,7 +100,7 @@ impl Event {
 
     /// The same for events that say the same, whatever port they come from.
     pub(super) fn key(&self) -> String {
-        let Event { principal, from, listener, what, repeated: _ } = self;
+        let Event { principal, from, listener, what, repeated: _, identity: _ } = self;
         let mut key = String::new();
         // Writing to a String cannot fail.
         let _ = write!(key, "{principal:?} {:?} {listener:?} {what:?}", from.map(|from| from.ip()));
@@ -111,7 +139,8 @@ impl Event {
 
     /// Only a login lists them. They are not shortened, because a token with too many is refused.
     fn groups(&self) -> Option<&[String]> {
-        self.principal.as_ref()?.groups().filter(|_| matches!(self.what, What::Changed { action: LOG_IN, .. }))
+        let is_login = matches!(&self.what, What::Changed { action, .. } if action == LOG_IN);
+        self.principal.as_ref()?.groups().filter(|_| is_login)
     }
 
     /// Writes the event's line.
@@ -130,7 +159,11 @@ impl Event {
             }
             What::Changed { action, what } => {
                 let groups = self.groups().map(|groups| groups.join(","));
-                tracing::info!(target: "audit", principal, from, listener, action, what, groups, "audit: changed");
+                let id = self.identity.as_ref().map(|identity| identity.id.as_str());
+                let time = self.identity.as_ref().map(|identity| identity.time);
+                tracing::info!(
+                    target: "audit", principal, from, listener, id, time, action, what, groups, "audit: changed"
+                );
             }
             What::Accessed { operation, topic: name } => {
                 let (operation, resource) = (operation.name(), ResourceType::Topic.name());
@@ -193,6 +226,9 @@ impl Event {
             text("from", &from.to_string());
             text("listener", &self.listener);
         }
+        if let Some(identity) = &self.identity {
+            text("id", &identity.id);
+        }
         fields.insert("time".to_owned(), at.into());
         if let What::LeftOut { events, .. } = self.what {
             fields.insert("events".to_owned(), events.into());
@@ -222,6 +258,11 @@ impl What {
     }
 }
 
+/// Only a user without a name does not parse.
+pub(super) fn principal_of(client: &AuditedClient) -> Principal {
+    Principal::parse(&client.principal).unwrap_or_else(|| Principal::user(""))
+}
+
 /// Doing it twice changes nothing.
 pub(super) fn shorten(text: &mut String) {
     if let Some((end, _)) = text.char_indices().nth(TEXT_CHARS_MAX) {
@@ -242,7 +283,7 @@ mod tests {
 
     #[test]
     fn a_long_text_keeps_the_mark_of_an_unknown_outcome() {
-        let what = What::Changed { action: "CreateAcls", what: "x".repeat(2 * TEXT_CHARS_MAX) };
+        let what = What::Changed { action: "CreateAcls".to_owned(), what: "x".repeat(2 * TEXT_CHARS_MAX) };
         let json = Event::new(None, None, "", what).with_unknown_outcome().json(5);
         assert_eq!(json["what"], format!("{}… outcome=unknown", "x".repeat(TEXT_CHARS_MAX)));
     }

@@ -4,7 +4,7 @@
 //! - [`AuditTrail::run`] admits a change or refuses it, before anything is submitted. An admitted change is a task of
 //!   its own, which a disconnect or a timeout does not cancel.
 //! - The change announces each step as an [`Attempt`]. An attempt that is dropped without an outcome is logged with
-//!   `outcome=unknown`, so an early return or a panic loses no event.
+//!   `outcome=unknown`, so an early return or a panic loses no event. A command whose events are committed with it needs none.
 //! - A stopping broker admits no more changes, waits for those in flight, and logs the remaining attempts as unknown.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -75,7 +75,7 @@ pub(crate) enum ChangeError {
 /// An admitted change. It counts against the limits, and delays a stop, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct AuditedChange {
-    trail: Arc<AuditTrail>,
+    pub(super) trail: Arc<AuditTrail>,
     session: Session,
     bytes: usize,
 }

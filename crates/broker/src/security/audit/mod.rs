@@ -2,7 +2,8 @@
 //!
 //! - Each event is a line of the log under the target `audit`; with `hanzo.audit.topic` also a JSON record of that topic.
 //! - Nobody waits for the trail: what does not fit into its queue is dropped, and counted (`fair_queue`).
-//! - A change's event does not depend on its client, and an outcome that stays unknown is logged as such (`in_flight`).
+//! - A metadata change is committed with its events, which are retried until they are written (`recorded`).
+//! - Another change's event does not depend on its client, and an outcome that stays unknown is logged as such (`in_flight`).
 //! - The same denial or failure again within [`REPEATS_WINDOW`] is counted and reported once, at the window's end.
 //! - Names and keys only: a sensitive value is `(hidden)`, a password or token never comes here.
 
@@ -14,6 +15,7 @@ mod event;
 mod fair_queue;
 mod in_flight;
 mod intended;
+mod recorded;
 mod refusals;
 mod repeats;
 mod writer;
@@ -21,20 +23,24 @@ mod writer;
 use std::fmt;
 use std::hash::Hash;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_security::Principal;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits;
 use tokio::sync::Notify;
 
 use crate::clock::Clock;
+use crate::context::Context;
 use crate::net::Session;
 use access::{Access, AccessAudit};
 use event::{Event, LOG_IN, What};
 use fair_queue::FairQueue;
 use in_flight::InFlight;
+use recorded::{Delivery, DeliveryState};
 use refusals::Refusals;
 use repeats::Repeats;
 
@@ -43,6 +49,7 @@ pub(crate) use access::AccessKind;
 pub(crate) use append::AuditBatch;
 pub(crate) use append::append_forwarded;
 pub(crate) use changes::acl_text;
+pub(crate) use command::describe_change;
 pub(crate) use in_flight::{Attempt, AuditedChange, ChangeError, request_bytes};
 pub(crate) use refusals::{Refused, Why};
 pub(crate) use writer::start;
@@ -59,6 +66,9 @@ pub(crate) struct AuditTrail {
     repeats: Mutex<Repeats>,
     refusals: Mutex<Refusals>,
     in_flight: Mutex<InFlight>,
+    /// The unconfirmed changes of the metadata that this process has logged, oldest first.
+    deliveries: Mutex<Vec<Arc<Delivery>>>,
+    delivery_ended: Notify,
     access: Option<AccessAudit>,
     /// Held while queued accesses are reported, so that the trail does not finish with one of them under way.
     reporting_accesses: Mutex<()>,
@@ -69,12 +79,20 @@ pub(crate) struct AuditTrail {
 #[derive(Debug)]
 struct Topic {
     name: String,
-    /// The timestamp and the value of each record that waits for the writer.
-    queue: Mutex<FairQueue<(i64, String)>>,
+    queue: Mutex<FairQueue<Queued>>,
     queued: Notify,
     /// Tells the writer to end once the queue is empty.
     is_finishing: AtomicBool,
     finished: Notify,
+}
+
+/// What waits for the writer.
+#[derive(Debug)]
+enum Queued {
+    /// The timestamp and the value of a record.
+    Event(i64, String),
+    /// All events of a metadata change.
+    Change(Arc<Delivery>),
 }
 
 #[derive(Debug, Default)]
@@ -126,7 +144,19 @@ impl AuditTrail {
         });
         let access = AccessAudit::new(access_topics);
         let (repeats, refusals, in_flight, reporting_accesses, counts) = Default::default();
-        AuditTrail { clock, repeats, refusals, in_flight, access, reporting_accesses, topic, counts }
+        let (deliveries, delivery_ended) = Default::default();
+        AuditTrail {
+            clock,
+            repeats,
+            refusals,
+            in_flight,
+            deliveries,
+            delivery_ended,
+            access,
+            reporting_accesses,
+            topic,
+            counts,
+        }
     }
 
     /// Whether access to any topic is audited.
@@ -203,7 +233,7 @@ impl AuditTrail {
 
     /// The broker itself changed something, because its configuration says so.
     pub(crate) fn changed_by_broker(&self, action: &'static str, what: impl fmt::Display) {
-        self.change(Event::new(None, None, "", What::Changed { action, what: what.to_string() }));
+        self.change(Event::changed_by(None, action, what.to_string()));
     }
 
     /// What the scrape shows.
@@ -241,9 +271,15 @@ impl AuditTrail {
             self.refusals.lock().note(refused);
         }
         let Some(topic) = &self.topic else { return };
-        let record = (at, event.json(at).to_string());
-        if topic.queue.lock().push(event.principal(), record).is_some() {
-            self.dropped(1);
+        self.enqueue(topic, event.principal(), Queued::Event(at, event.json(at).to_string()));
+    }
+
+    fn enqueue(&self, topic: &Topic, principal: Option<&Principal>, queued: Queued) {
+        let displaced = topic.queue.lock().push(principal, queued);
+        match displaced {
+            Some(Queued::Event(..)) => self.dropped(1),
+            Some(Queued::Change(delivery)) => self.end_delivery(&delivery, DeliveryState::Failed),
+            None => {}
         }
         topic.queued.notify_one();
     }
@@ -279,10 +315,16 @@ impl AuditTrail {
     }
 
     /// Writes what is left; nothing is written afterwards.
-    pub(crate) async fn finish(&self) {
+    pub(crate) async fn finish(&self, context: &Context) {
+        self.report_recorded(context);
         self.report_accesses();
         self.report_repeats();
 
+        self.finish_topic().await;
+        self.confirm_last(context).await;
+    }
+
+    async fn finish_topic(&self) {
         let Some(topic) = &self.topic else { return };
         topic.is_finishing.store(true, Ordering::Release);
         topic.queued.notify_one();
