@@ -78,6 +78,9 @@ def test_a_raised_retention_is_not_taken_for_a_torn_tail(node):
     broker.stop()
     assert "is intact" in recover(node, "--accept-loss")
     damage_entry(node, b"987654321")
+    # The last entry confirms that change's audit event. With it, the damage reaches the end of the log, as a torn write would.
+    [segment] = metadata(node).glob("*.log")
+    flip_bit(segment, len(segment.read_bytes().rstrip(b"\0")) - 2)
     logs = digests(broker.data / "orders-0") | {path: digest for path, digest in digests(metadata(node)).items() if path.suffix == ".log"}
     assert "`hanzo-stream recover-metadata --dry-run`" in run(broker, "server", status=4)
     before = digests(broker.data)
@@ -87,7 +90,7 @@ def test_a_raised_retention_is_not_taken_for_a_torn_tail(node):
     assert "hanzo.store.url is not set" in recover(node, "--from-backup", status=2)
     assert "the copy cannot be used" in recover(node, "--from", str(broker.data / "nothing"), status=2)
     assert "cannot be used with" in recover(node, "--from-backup", "--accept-loss", status=2)
-    assert "loses at least 1 of" in recover(node, "--dry-run") and "revoked" in recover(node, "--accept-loss", "--dry-run")
+    assert "loses at least 2 of" in recover(node, "--dry-run") and "revoked" in recover(node, "--accept-loss", "--dry-run")
     assert digests(broker.data) == before
 
     assert "revoked" in recover(node, "--accept-loss")
@@ -118,11 +121,9 @@ def test_a_revoked_acl_does_not_return_unnoticed(tmp_path):
         broker = node.brokers[1]
         node.start()
         node.command("acls", "add", *grant)
-        [segment] = metadata(node).glob("*.log")
-        revocation = len(segment.read_bytes().rstrip(b"\0"))
         node.command("acls", "remove", *grant, "--yes")
         broker.stop()
-        flip_bit(segment, revocation + 45)
+        damage_entry(node, b"DeleteAcls")
         assert "`hanzo-stream recover-metadata --dry-run`" in run(broker, "server", status=4)
         assert "revoked" in run(broker, "recover-metadata", "--accept-loss")
         broker.start()

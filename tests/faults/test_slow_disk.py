@@ -267,6 +267,8 @@ def test_a_clean_stop_during_an_automatic_creation_is_no_failure(own_broker, tmp
     files = list((broker.data / "hanzo-metadata").iterdir())
     with Connection(broker.bootstrap) as creating, Connection(broker.bootstrap) as idle:
         create_topic(idle, "after-the-writes-of-the-start")
+        # An empty change waits for all earlier entries, such as the confirmation of that topic's audit event.
+        idle.ask("ElectLeaders", 2, election_type=0, topic_partitions=[], timeout_ms=20_000)
         # The fsync returns when strace detaches.
         with strace.Injected(broker.pid, tmp_path, "fdatasync,fsync:delay_enter=120s", path=files):
             creating.send(api, version, **fields)

@@ -198,9 +198,10 @@ def test_nothing_remains_of_a_deleted_topic(own_production, tmp_path):
 def test_the_metadata_log_has_a_snapshot_after_kafkas_limits(own_node, limit):
     key, value = limit.split("=")
     node = own_node(AUTHORIZER | {f"metadata.log.{key}": value})
+    # Not read afterwards, when the confirmation of their audit events may follow the ACLs.
+    offset = node.metadata_offset(1) + 1
     with node.connect() as connection:
         create_acls(connection, range(5000))
-    offset = node.metadata_offset(1)
 
     def newest_snapshot() -> int:
         return max((int(path.name.split("-")[0]) for path in node.brokers[1].data.glob("*/*.checkpoint")), default=-1)

@@ -50,6 +50,9 @@ def test_changes_are_in_the_log_and_in_the_topic(trail_broker, topic_name):
     lines = [line for line in trail_broker.log_lines() if "audit: changed" in line and name in line]
     assert len(lines) == 3
     assert "principal=User:ANONYMOUS" in lines[0] and "action=CreateTopics" in lines[0]
+    assert len({record["id"] for record in found}) == 3
+    for record, line in zip(found, lines, strict=True):
+        assert f" id={record['id']} time={record['time']} " in line
 
 
 def test_only_the_broker_writes_the_trail(trail_broker, topic_name):

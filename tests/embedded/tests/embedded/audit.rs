@@ -1,8 +1,10 @@
-//! A change has its audit event when replies get lost and brokers stop, and a broker bounds the changes in flight.
+//! A change has its audit event when replies get lost and brokers stop or are killed, and a broker bounds the changes in flight.
 //! tests/security/test_audited_disconnects.py has the clients that disconnect.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde_json::Value;
 use stream_client::{ClientError, Target};
 use stream_embedded::{Cluster, Operation, Pause, eventually, never, on_virtual_host, retry};
 use stream_types::ErrorCode;
@@ -15,6 +17,7 @@ use stream_wire::delete_topics::DeleteTopicsRequest;
 use crate::acks::{NO_TIMEOUTS, with_orders};
 
 const CONTROLLER: i32 = 4;
+const WITH_TOPIC: &str = "hanzo.audit.topic=trail";
 const DELETED: &str = "topic orders";
 const MAY_BE_DELETED: &str = "topic orders outcome=unknown";
 
@@ -23,6 +26,32 @@ fn events(cluster: &Cluster, action: &str) -> Vec<String> {
     let start = format!("action=\"{action}\" what=\"");
     let text = |line: &String| Some(line.split_once(&start)?.1.strip_suffix('"')?.to_owned());
     cluster.logged(&start).iter().map(|line| text(line).expect("the text is the last field")).collect()
+}
+
+/// The different ids of the deletions, in the logs of all nodes.
+fn logged_ids(cluster: &Cluster) -> BTreeSet<String> {
+    let id = |line: &String| Some(line.split_once(" id=\"")?.1.split_once('"')?.0.to_owned());
+    cluster.logged("action=\"DeleteTopics\"").iter().map(|line| id(line).expect("the event has an id")).collect()
+}
+
+/// Waits for the first event of an action in the audit topic.
+async fn wait_for_record(cluster: &Cluster, action: &str) -> Value {
+    cluster.wait_for_partition("trail", 0, |_| true).await;
+    retry("the event is in the audit topic", async || {
+        let values = cluster.read("trail", 0).await.into_values();
+        let mut records = values.map(|value| serde_json::from_str::<Value>(&value).expect("it is JSON"));
+        records.find(|record| record["action"] == action).ok_or("not yet")
+    })
+    .await
+}
+
+/// A cluster whose metadata log cannot take audit events yet, with one record in `orders-0` on `leader`.
+async fn at_level_6(brokers: &[i32], voters: &[i32], leader: i32) -> Cluster {
+    let cluster = Cluster::new(brokers, voters, NO_TIMEOUTS);
+    cluster.start_at_level_6().await;
+    cluster.create_topic("orders", &[&[leader]], "").await;
+    cluster.produce("orders", 0, "first").await;
+    cluster
 }
 
 /// One attempt, on a new connection.
@@ -49,23 +78,128 @@ fn pause_metadata_log(cluster: &Cluster, node: i32) -> Pause {
     })
 }
 
+/// Deletes `orders` through broker 1, which hears nothing from the active controller. `fail` gets that controller's id when broker 2
+/// has applied the deletion.
+async fn delete_without_reply(cluster: &Cluster, fail: impl AsyncFnOnce(i32)) -> Option<ErrorCode> {
+    assert_eq!(delete(cluster, "missing").await, Some(ErrorCode::UnknownTopicOrPartition));
+    let controller = retry("a controller is active", async || cluster.client.describe_quorum().await).await.leader_id;
+
+    cluster.cut(&[controller], &[1]);
+    let fail = async move {
+        eventually("the topic is deleted", async || cluster.segments(2, "orders-0").is_empty()).await;
+        fail(controller).await;
+    };
+    let (error, ()) = tokio::join!(delete(cluster, "orders"), fail);
+    error
+}
+
 #[test]
-fn a_change_whose_reply_is_lost_is_logged_as_unknown_although_its_retry_fails() {
+fn a_change_whose_reply_is_lost_has_its_event_although_its_retry_fails() {
     on_virtual_host(async || {
         let cluster = Cluster::new(&[1, 2], &[3, 4, 5], NO_TIMEOUTS);
         cluster.start_all().await;
         cluster.create_topic("orders", &[&[2]], "").await;
         cluster.produce("orders", 0, "first").await;
-        assert_eq!(delete(&cluster, "missing").await, Some(ErrorCode::UnknownTopicOrPartition));
-        let controller =
-            retry("a controller is active", async || cluster.client.describe_quorum().await).await.leader_id;
 
-        cluster.cut(&[controller], &[1]);
-        let lose_reply = async {
-            eventually("the topic is deleted", async || cluster.segments(2, "orders-0").is_empty()).await;
+        let error = delete_without_reply(&cluster, async |controller| cluster.kill(&[controller]).await).await;
+
+        assert_eq!(error, Some(ErrorCode::UnknownTopicOrPartition));
+        assert_eq!(events(&cluster, "DeleteTopics"), [DELETED]);
+    });
+}
+
+#[test]
+fn another_broker_reports_the_change_of_a_killed_one() {
+    on_virtual_host(async || {
+        let cluster = with_orders(WITH_TOPIC, &[2], "").await;
+        wait_for_record(&cluster, "CreateTopics").await;
+
+        delete_without_reply(&cluster, async |_| cluster.kill(&[1]).await).await;
+
+        let record = wait_for_record(&cluster, "DeleteTopics").await;
+        assert_eq!(record["what"], DELETED);
+        assert_eq!(record["principal"], "User:ANONYMOUS");
+        assert_eq!(record["listener"], "PLAINTEXT");
+        assert_eq!(events(&cluster, "DeleteTopics"), [DELETED]);
+    });
+}
+
+#[test]
+fn a_stop_without_a_quorum_loses_no_event() {
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[2], "").await;
+
+        delete_without_reply(&cluster, async |controller| {
             cluster.kill(&[controller]).await;
+            cluster.stop(&[1]).await;
+        })
+        .await;
+        cluster.heal_network();
+        cluster.start(&[CONTROLLER, 1]).await;
+
+        eventually("the deletion is logged", async || !events(&cluster, "DeleteTopics").is_empty()).await;
+        assert_eq!(events(&cluster, "DeleteTopics")[0], DELETED);
+        assert_eq!(logged_ids(&cluster).len(), 1);
+    });
+}
+
+#[test]
+fn a_killed_single_node_logs_its_change_at_the_next_start_only() {
+    on_virtual_host(async || {
+        let cluster = Cluster::new(&[1], &[1], "");
+        cluster.start_all().await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        cluster.produce("orders", 0, "first").await;
+        // The response waits for all earlier entries, so the next fsync is that of the deletion.
+        assert_eq!(delete(&cluster, "missing").await, Some(ErrorCode::UnknownTopicOrPartition));
+
+        let pause = cluster.pause_disk(1, |operation, path, _| {
+            let path = path.to_string_lossy();
+            operation == Operation::Sync && path.contains("hanzo-metadata") && path.ends_with(".log")
+        });
+        let kill = async {
+            pause.reached().await;
+            cluster.kill(&[1]).await;
         };
-        let (error, ()) = tokio::join!(delete(&cluster, "orders"), lose_reply);
+        tokio::join!(delete(&cluster, "orders"), kill);
+        drop(pause);
+        assert_eq!(events(&cluster, "DeleteTopics"), [""; 0]);
+
+        cluster.start(&[1]).await;
+        eventually("the deletion is logged", async || events(&cluster, "DeleteTopics") == [DELETED]).await;
+
+        cluster.stop(&[1]).await;
+        cluster.start(&[1]).await;
+        cluster.stop(&[1]).await;
+        assert_eq!(events(&cluster, "DeleteTopics"), [DELETED]);
+    });
+}
+
+#[test]
+fn an_event_that_the_audit_topic_lacks_is_repeated_with_the_same_id() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(WITH_TOPIC).await;
+        cluster.create_topic("trail", &[&[2]], "").await;
+        cluster.create_topic("orders", &[&[3]], "").await;
+        cluster.stop(&[2]).await;
+
+        assert_eq!(delete(&cluster, "orders").await, Some(ErrorCode::None));
+        assert_eq!(events(&cluster, "DeleteTopics"), [DELETED]);
+        cluster.kill(&[1]).await;
+        cluster.start(&[1, 2]).await;
+
+        let record = wait_for_record(&cluster, "DeleteTopics").await;
+        assert!(events(&cluster, "DeleteTopics").len() > 1);
+        assert_eq!(Vec::from_iter(logged_ids(&cluster)), [record["id"].as_str().expect("the record has an id")]);
+    });
+}
+
+#[test]
+fn at_level_6_a_change_whose_reply_is_lost_is_logged_as_unknown_although_its_retry_fails() {
+    on_virtual_host(async || {
+        let cluster = at_level_6(&[1, 2], &[3, 4, 5], 2).await;
+
+        let error = delete_without_reply(&cluster, async |controller| cluster.kill(&[controller]).await).await;
 
         assert_eq!(error, Some(ErrorCode::UnknownTopicOrPartition));
         assert_eq!(events(&cluster, "DeleteTopics"), [MAY_BE_DELETED], "only the first refusal is certain");
@@ -73,9 +207,21 @@ fn a_change_whose_reply_is_lost_is_logged_as_unknown_although_its_retry_fails() 
 }
 
 #[test]
-fn a_change_is_logged_at_its_commit_although_the_response_times_out() {
+fn a_change_whose_response_times_out_is_logged_when_its_broker_applies_it() {
     on_virtual_host(async || {
         let cluster = with_orders(NO_TIMEOUTS, &[2], "").await;
+        let lag = pause_metadata_log(&cluster, 1);
+        assert_eq!(delete(&cluster, "orders").await, Some(ErrorCode::RequestTimedOut));
+
+        drop(lag);
+        eventually("the deletion is logged", async || events(&cluster, "DeleteTopics") == [DELETED]).await;
+    });
+}
+
+#[test]
+fn at_level_6_a_change_is_logged_at_its_commit_although_the_response_times_out() {
+    on_virtual_host(async || {
+        let cluster = at_level_6(&[1, 2, 3], &[CONTROLLER], 2).await;
         let _lag = pause_metadata_log(&cluster, 1);
 
         assert_eq!(delete(&cluster, "orders").await, Some(ErrorCode::RequestTimedOut));
@@ -126,11 +272,9 @@ fn a_deletion_of_a_group_is_unknown_only_if_its_coordinator_has_accepted_it() {
 }
 
 #[test]
-fn a_stop_waits_for_the_outcome_of_a_change() {
+fn at_level_6_a_stop_waits_for_the_outcome_of_a_change() {
     on_virtual_host(async || {
-        let cluster = Cluster::new(&[1], &[1], "");
-        cluster.start_all().await;
-        cluster.create_topic("orders", &[&[1]], "").await;
+        let cluster = at_level_6(&[1], &[1], 1).await;
 
         let pause = pause_metadata_log(&cluster, 1);
         let stop = async {
@@ -169,19 +313,38 @@ fn a_stop_logs_a_change_that_outlasts_it_as_unknown_and_refuses_new_ones() {
     });
 }
 
+/// Freezes the controller, and sends broker 1 changes until it refuses one.
+async fn exceed_share(cluster: &Cluster) {
+    let secret = AlterableConfig { name: "ssl.key.password".into(), value: Some("s3cret".repeat(5_000).into()) };
+    let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: vec![secret; 160] };
+    let large = AlterConfigsRequest { resources: vec![resource], validate_only: false };
+
+    // Together they exceed one principal's share, also after their clients have left.
+    cluster.freeze(CONTROLLER);
+    let both = async { tokio::join!(call(cluster, 1, 2, &large), call(cluster, 1, 2, &large)) };
+    never("a response", both).await;
+    assert_eq!(delete(cluster, "orders").await, Some(ErrorCode::ThrottlingQuotaExceeded));
+}
+
 #[test]
 fn too_many_changes_are_refused_before_they_are_submitted() {
     on_virtual_host(async || {
         let cluster = with_orders(NO_TIMEOUTS, &[2], "").await;
-        let secret = AlterableConfig { name: "ssl.key.password".into(), value: Some("s3cret".repeat(5_000).into()) };
-        let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: vec![secret; 160] };
-        let large = AlterConfigsRequest { resources: vec![resource], validate_only: false };
+        exceed_share(&cluster).await;
 
-        // Together they exceed one principal's share, also after their clients have left.
-        cluster.freeze(CONTROLLER);
-        let both = async { tokio::join!(call(&cluster, 1, 2, &large), call(&cluster, 1, 2, &large)) };
-        never("a response", both).await;
-        assert_eq!(delete(&cluster, "orders").await, Some(ErrorCode::ThrottlingQuotaExceeded));
+        cluster.thaw(CONTROLLER);
+        cluster.wait_until_healthy().await;
+        eventually("there is room again", async || delete(&cluster, "orders").await == Some(ErrorCode::None)).await;
+        assert_eq!(events(&cluster, "DeleteTopics"), [DELETED]);
+        assert_eq!(cluster.logged("s3cret").len(), 0);
+    });
+}
+
+#[test]
+fn at_level_6_changes_that_time_out_are_logged_as_unknown_without_their_secrets() {
+    on_virtual_host(async || {
+        let cluster = at_level_6(&[1, 2, 3], &[CONTROLLER], 2).await;
+        exceed_share(&cluster).await;
 
         eventually("both time out", async || events(&cluster, "AlterConfigs").len() == 2).await;
         for text in events(&cluster, "AlterConfigs") {
