@@ -1,7 +1,7 @@
 //! The write-ahead journal of a log directory: one fsync makes the appends to many logs durable.
 //!
 //! - An entry is a copy of bytes that are already written to a segment. Everything before them in that log is durable.
-//! - A checkpoint syncs the segments and then moves the tail. Only space behind the tail is reused.
+//! - A checkpoint syncs the segments and then moves the tail. Only space behind the tail is reused or erased.
 //! - Every entry ahead of the tail is safe to replay: a log forces a checkpoint before it gives a segment's name other content
 //!   ([`Journal::release`]).
 //! - The journal may decline any work, for example when it is full. That work syncs its own files.
@@ -11,6 +11,7 @@
 
 mod checkpoint;
 mod commit;
+mod erase;
 mod format;
 mod guard;
 mod prepare;
@@ -81,6 +82,8 @@ struct Ring {
     head: u64,
     /// The end of the last frame that could not be written. Frames after such a gap would look like damage.
     gap_end: u64,
+    /// No frame below this sequence number is left in the file.
+    erased: u64,
     frame: FrameBuffer,
 }
 

@@ -58,7 +58,7 @@ impl Journal {
         guard::set(&*self.disk, &self.dir)?;
         self.disk.rename(&placeholder, &self.path).context("rename", &placeholder)?;
         self.disk.sync_dir(&self.dir).context("sync", &self.dir)?;
-        Ok(Ring { file, header, head: 0, gap_end: 0, frame: FrameBuffer::default() })
+        Ok(Ring { file, header, head: 0, gap_end: 0, erased: 0, frame: FrameBuffer::default() })
     }
 
     /// The free space above the reserve; an error if it is less than `needed`.

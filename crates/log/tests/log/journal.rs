@@ -26,6 +26,8 @@ enum Step {
     /// Appends a record of this size to both logs, and commits.
     Round(usize),
     Maintain,
+    /// Erases all frames but those of the last blocks.
+    EraseAllBut(u64),
     // The others act on the first log.
     /// Without a commit.
     Append,
@@ -39,13 +41,15 @@ use crate::support::*;
 
 const DELETED: Mark = Mark::Deleted(Cause::Accepted);
 
-const WORKLOADS: [&[Step]; 4] = [
+const WORKLOADS: [&[Step]; 5] = [
     // The ring wraps inside a frame, and later is full.
     &[Maintain, Round(2500), Round(2500), Maintain, Round(2500), Round(9), Round(2500), Round(9), Maintain, Round(9)],
     &[Maintain, Round(50), Round(60), Truncate(1), Round(70), Round(9), Truncate(0), Round(80), Round(9)],
     &[Round(9), Maintain, Round(9), Roll, Round(9), Round(9), Close],
     // The old segment ends with a record that no sync has taken, and then the log rolls faster than its files are synced.
     &[Maintain, Round(9), Append, Roll, Round(9), Round(9), Roll, Round(9), Maintain, Round(9)],
+    // Freed frames are erased beside one that replay needs, and then across the end of the ring.
+    &[Maintain, Round(2500), Round(9), Maintain, Round(9), EraseAllBut(1), Round(2500), EraseAllBut(0), Round(9)],
 ];
 
 struct Node {
@@ -107,6 +111,10 @@ impl Node {
             match *step {
                 Round(bytes) => self.round(bytes)?,
                 Maintain => self.journal.maintain().err().is_none_or(|error| error.is_no_space()).then_some(())?,
+                EraseAllBut(blocks) => {
+                    let end = self.journal.head().saturating_sub(blocks * BLOCK);
+                    self.erase(end).err().is_none_or(|error| error.is_no_space()).then_some(())?;
+                }
                 Append => {
                     self.appended[0].push("unsynced-0".to_owned());
                     let batch = checked(records("unsynced", 1, 0));
@@ -151,6 +159,19 @@ impl Node {
         let mut committed = vec![true; 3];
         self.journal.commit(works.iter(), &mut committed)?;
         Ok(committed)
+    }
+
+    fn erase(&self, end: u64) -> Result<(), LogError> {
+        while self.journal.needs_erasure(end) {
+            self.journal.erase(end)?;
+        }
+        Ok(())
+    }
+
+    /// For each block of the ring, whether it has only zeros.
+    fn zero_blocks(&self) -> Vec<bool> {
+        let file = self.disk.read(JOURNAL.as_ref(), 1 << 20).expect("reads");
+        file.chunks(BLOCK as usize).skip(2).map(|block| block.iter().all(|byte| *byte == 0)).collect()
     }
 
     fn replay(&self) -> Result<Replayed, LogError> {
@@ -252,6 +273,42 @@ fn a_short_frame_is_padded_with_zeros_where_longer_ones_were() {
     assert!(block[length..].iter().all(|byte| *byte == 0));
 
     node.crash_and_check(Loss::Everything, "a short frame");
+}
+
+#[test]
+fn an_erasure_is_durable_and_leaves_later_frames_alone() {
+    // The last frame is the first of the second lap.
+    let node = Node::after(&[Maintain, Round(2500), Round(2500), Maintain, Round(9), Round(9), EraseAllBut(2)]);
+    assert_eq!(node.journaled, 8);
+
+    node.memory.crash(Loss::Everything);
+    assert_eq!(node.zero_blocks(), [false, true, true, true, false]);
+    node.crash_and_check(Loss::Everything, "erased");
+}
+
+#[test]
+fn frames_that_the_next_lap_has_overwritten_need_no_erasure() {
+    let mut node = Node::after(&[Maintain, Round(9)]);
+    let end = node.journal.head();
+
+    node.run(&[Round(2500), Maintain, Round(2500)]).expect("no fault is injected");
+    assert!(node.journal.needs_erasure(end));
+
+    node.run(&[Round(9)]).expect("no fault is injected");
+    assert!(!node.journal.needs_erasure(end));
+}
+
+#[test]
+fn an_erasure_that_lacks_space_can_be_repeated() {
+    let node = Node::after(&[Maintain, Round(9), Round(9)]);
+    let end = node.journal.head();
+    node.journal.checkpoint().expect("frees the frames");
+
+    node.memory.inject(node.memory.operations(), Fault::HalfWritten);
+    assert!(node.erase(end).is_err_and(|error| error.is_no_space()));
+
+    node.erase(end).expect("erases");
+    assert_eq!(node.zero_blocks(), [true; 5]);
 }
 
 #[test]

@@ -1,9 +1,10 @@
-//! A dead record leaves the backups, even if it shares its object with a live one. The times are a broker's own.
+//! A dead record leaves the journal, and the backups even if it shares its object with a live one. The times are a broker's own.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host, record, values_of};
+use stream_disk::memory::Loss;
+use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host, record, values_of, within};
 
 use crate::backup::{at, lose_volume, values};
 use crate::deletion::delete_records;
@@ -14,6 +15,9 @@ const WEEK_HOURS: u32 = 7 * 24;
 const SETTINGS: &str = "hanzo.cluster.id=one hanzo.backup.continuous=true log.retention.ms=-1";
 /// The default of `hanzo.backup.interval.ms`.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
+/// The manual's limit.
+const IN_JOURNAL_MAX: Duration = Duration::from_secs(60);
+const PERSON: &str = "ada lovelace";
 
 /// A broker whose backup has one object with a schema, and with the records of two people.
 async fn with_shared_object(scratch: &Scratch) -> (Cluster, PathBuf) {
@@ -138,5 +142,67 @@ fn a_tombstone_erases_its_key_from_the_backups_of_an_idle_broker() {
 
         lose_volume(&cluster, &scratch).await;
         assert_eq!(values(&cluster, "people").await, at(&[(1, "bob"), (2, "")]));
+    });
+}
+
+/// Those of the brokers whose journal has this value. Each has a replica of `kept`.
+fn journals_with(cluster: &Cluster, value: &str) -> usize {
+    let has_value = |broker: &&i32| {
+        let path = cluster.partition_dir(**broker, "kept-0").with_file_name("hanzo-journal");
+        let content = cluster.disk(**broker).read_ignoring_errors(&path);
+        content.windows(value.len()).any(|bytes| bytes == value.as_bytes())
+    };
+    cluster.brokers().iter().filter(has_value).count()
+}
+
+/// Gets a person's record into every journal, and deletes its topic.
+async fn delete_journaled_person(cluster: &Cluster) {
+    for topic in ["kept", "people"] {
+        cluster.create_topic(topic, &[cluster.brokers()], "").await;
+    }
+    cluster.produce("kept", 0, "before").await;
+
+    // A journal is created after the first writes.
+    eventually("the journals have the record", async || {
+        cluster.produce("people", 0, PERSON).await;
+        journals_with(cluster, PERSON) == cluster.brokers().len()
+    })
+    .await;
+    cluster.client.delete_topic("people").await.expect("the topic exists");
+}
+
+#[test]
+fn a_deleted_record_leaves_the_journals_of_idle_brokers_within_a_minute() {
+    on_virtual_host(async || {
+        let cluster = Cluster::of_three("").await;
+        delete_journaled_person(&cluster).await;
+
+        let erased = eventually("the record is erased", async || journals_with(&cluster, PERSON) == 0);
+        within(IN_JOURNAL_MAX, "the erasure", erased).await;
+    });
+}
+
+#[test]
+fn a_deleted_record_leaves_a_journal_that_is_in_use_and_a_power_loss_takes_no_other() {
+    on_virtual_host(async || {
+        // This ring is too large to be reused in that time.
+        let cluster = Cluster::new(&[1], &[1], "hanzo.journal.bytes=67108864");
+        cluster.start_all().await;
+        delete_journaled_person(&cluster).await;
+
+        let erased = async {
+            while journals_with(&cluster, PERSON) > 0 {
+                cluster.produce("kept", 0, "meanwhile").await;
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        };
+        within(IN_JOURNAL_MAX, "the erasure", erased).await;
+        cluster.produce("kept", 0, "after").await;
+        let acknowledged = cluster.read("kept", 0).await;
+
+        cluster.lose_power_on(&[1], Loss::Everything).await;
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.read("kept", 0).await, acknowledged);
+        assert_eq!(cluster.logged("could not be replayed"), Vec::<String>::new());
     });
 }

@@ -7,6 +7,7 @@
 //! - At most one maintenance job runs beside it, on another of the flusher's threads.
 //! - `state` is never locked during disk I/O, because connections lock it to queue their batches.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{io, mem};
@@ -21,9 +22,14 @@ use super::flusher::{Flusher, Job, PendingSync};
 use super::round_pacing::{Progress, RoundPacing};
 use super::worker::AppendRequest;
 
-/// An entry stays in the journal for about this long at most. Idle logs keep their files open for longer, so no write
+/// An entry is freed within about this time. Idle logs keep their files open for longer, so no write
 /// error is missed.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(10);
+/// Freed entries are overwritten this long after their periodic checkpoint, which keeps the manual's limit of a minute. A busy
+/// journal has reused their space by then, and has nothing to erase.
+const ERASE_AFTER: Duration = Duration::from_secs(40);
+/// An erasure may have to wait for another job, or lack space. It is checked this often until it is complete.
+const ERASE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// At most one segment is synced ahead of its checkpoint in this time, which bounds the additional IOPS.
 const WRITE_BACK_INTERVAL: Duration = Duration::from_millis(50);
 /// With more batches than this in a round, the workers append the rest in parallel.
@@ -38,6 +44,8 @@ pub(super) enum Maintenance {
     Checkpoint,
     /// Sync the busiest segment, so that the next checkpoint has less to write.
     WriteBack,
+    /// Overwrite the frames below this sequence number.
+    Erase { end: u64 },
     /// Create or extend the file, or free space in it. The other jobs end with this too.
     Space,
 }
@@ -81,6 +89,15 @@ struct Schedule {
     /// `None` if no round has run since the last periodic checkpoint.
     checkpoint_at: Option<Monotonic>,
     write_back_at: Monotonic,
+    /// One for each periodic checkpoint of the last [`ERASE_AFTER`], oldest first.
+    erasures: VecDeque<Erasure>,
+}
+
+#[derive(Debug)]
+struct Erasure {
+    at: Monotonic,
+    /// The journal's head when the checkpoint began.
+    end: u64,
 }
 
 impl JournalWriter {
@@ -93,7 +110,7 @@ impl JournalWriter {
         let mut round = Round::default();
         let mut schedule = Schedule::default();
 
-        while let Some(mut now) = self.await_round(flusher, schedule.checkpoint_at) {
+        while let Some(mut now) = self.await_round(flusher, schedule.next_at()) {
             self.take_round(flusher, &mut round);
             if !round.syncs.is_empty() {
                 now = self.commit(flusher, &mut round);
@@ -164,6 +181,7 @@ impl JournalWriter {
         let mut result = match kind {
             Maintenance::Checkpoint => self.journal.checkpoint(),
             Maintenance::WriteBack => self.journal.write_back(),
+            Maintenance::Erase { end } => self.erase(end),
             Maintenance::Space => Ok(()),
         };
 
@@ -178,6 +196,14 @@ impl JournalWriter {
         if result.is_err() {
             state.maintenance_paused_until = flusher.now().plus(NO_SPACE_BACKOFF);
         }
+    }
+
+    fn erase(&self, end: u64) -> Result<(), LogError> {
+        // A stop need not wait for this, because it removes the file.
+        while self.journal.needs_erasure(end) && !self.state.lock().stopping {
+            self.journal.erase(end)?;
+        }
+        Ok(())
     }
 
     /// Waits until a round is due or, while nothing is queued, until `deadline`. Returns the time, or `None` to stop.
@@ -272,11 +298,23 @@ impl JournalWriter {
 
     fn start_due_maintenance(self: &Arc<Self>, flusher: &Flusher, schedule: &mut Schedule, now: Monotonic) {
         if schedule.checkpoint_at.is_some_and(|at| at <= now) {
-            if self.start_maintenance(flusher, Maintenance::Checkpoint) {
-                schedule.checkpoint_at = None;
-            } else {
+            if self.is_maintaining() {
                 // The job that is running may free no old entries, so retry soon.
                 schedule.checkpoint_at = Some(now.plus(WRITE_BACK_INTERVAL));
+            } else {
+                schedule.checkpoint_at = None;
+                schedule.erasures.push_back(Erasure { at: now.plus(ERASE_AFTER), end: self.journal.head() });
+                self.start_maintenance(flusher, Maintenance::Checkpoint);
+            }
+        } else if let Some(erasure) = schedule.erasures.front_mut()
+            && erasure.at <= now
+        {
+            // A running job may hold the journal's lock on a hung disk. Only a round waits for that under the disk watch.
+            if self.is_maintaining() || self.journal.needs_erasure(erasure.end) {
+                self.start_maintenance(flusher, Maintenance::Erase { end: erasure.end });
+                erasure.at = now.plus(ERASE_RETRY_INTERVAL);
+            } else {
+                schedule.erasures.pop_front();
             }
         } else if self.journal.needs_maintenance() {
             self.start_maintenance(flusher, Maintenance::Space);
@@ -288,21 +326,26 @@ impl JournalWriter {
         }
     }
 
-    /// Returns `false` if another job is running, or during the backoff after an error.
-    fn start_maintenance(self: &Arc<Self>, flusher: &Flusher, kind: Maintenance) -> bool {
+    /// Only the journal's thread starts jobs, so none can start between its check and its next step.
+    fn is_maintaining(&self) -> bool {
+        self.state.lock().is_maintaining
+    }
+
+    /// Does nothing if another job is running, or during the backoff after an error.
+    fn start_maintenance(self: &Arc<Self>, flusher: &Flusher, kind: Maintenance) {
         let mut state = self.state.lock();
         if state.is_maintaining {
-            return false;
+            return;
         }
-        // A checkpoint has no backoff: `CHECKPOINT_WITHIN` has to hold on a full disk too.
-        if kind != Maintenance::Checkpoint && flusher.now() < state.maintenance_paused_until {
-            return false;
+        // Checkpoints and erasures have no backoff: their times have to hold on a full disk too.
+        let backs_off = matches!(kind, Maintenance::WriteBack | Maintenance::Space);
+        if backs_off && flusher.now() < state.maintenance_paused_until {
+            return;
         }
 
         state.is_maintaining = true;
         drop(state);
         flusher.queue(vec![Job::Maintain { writer: Arc::clone(self), kind }]);
-        true
     }
 
     fn next_round_at(&self, flusher: &Flusher, state: &State) -> Monotonic {
@@ -312,6 +355,14 @@ impl JournalWriter {
     /// The batches that the log directory has ever appended, and those that are queued here.
     fn received_batches(&self, state: &State) -> u64 {
         self.journal.appended_batches() + state.appends.len() as u64
+    }
+}
+
+impl Schedule {
+    /// When the thread has to wake although no round is due.
+    fn next_at(&self) -> Option<Monotonic> {
+        let erase_at = self.erasures.front().map(|erasure| erasure.at);
+        self.checkpoint_at.into_iter().chain(erase_at).min()
     }
 }
 
