@@ -1,13 +1,17 @@
 """The store's client under real uploads: parts, a volume that is unmounted, and a second bucket."""
 
 import os
+from pathlib import Path
 
+import pytest
 from confluent_kafka import Consumer, TopicPartition
 
+from lib import journal
 from lib.archive import ARCHIVED, send, values, wait_for_archived
 from lib.backups import run, wait_for_backup
 from lib.broker import wait_for
 from lib.health import status
+from lib.object_store import Directory
 from lib.s3_gateway import TRANSIENT_ERRORS
 
 TIERING = {
@@ -109,23 +113,52 @@ def test_the_archive_can_have_a_bucket_of_its_own(start_node, minio, bucket):
     assert "check=create-if-absent" in other.keys() and bucket.keys("archive") == []
 
 
-def test_other_users_of_the_machine_can_read_only_the_archive(start_node, directory):
-    node = start_node(directory.settings() | TIERING | {"hanzo.backup.interval.ms": "200"})
+@pytest.fixture
+def usual_umask():
+    """Brokers and commands inherit it."""
+    before = os.umask(0o022)
+    yield
+    os.umask(before)
+
+
+def assert_only_for_user_and_group(*roots: Path) -> None:
+    modes = {path: path.stat().st_mode & 0o777 for root in roots for path in root.rglob("*")}
+    assert modes
+    assert {path: oct(mode) for path, mode in modes.items() if mode != (0o750 if path.is_dir() else 0o640)} == {}
+
+
+@pytest.mark.parametrize("has_own_url", [False, True], ids=["archive in the store", "archive elsewhere"])
+def test_other_users_of_the_machine_can_read_no_records(usual_umask, start_node, directory, tmp_path, has_own_url):
+    archive = Directory(tmp_path / "elsewhere" if has_own_url else directory.path)
+    settings = directory.settings() | TIERING | {"hanzo.backup.interval.ms": "200"}
+    node = start_node(settings | ({"hanzo.archive.url": archive.url} if has_own_url else {}))
+    broker, prefix = node.brokers[1], "" if has_own_url else "archive/"
+
     topic = node.create_topic("modes", config=ARCHIVED | {"remote.storage.enable": "true", "segment.bytes": str(MIB)})
     send(node, topic, [os.urandom(600_000) for _ in range(2)])
-    wait_for_archived(directory, topic, 2)
-    wait_for(lambda: remote_segments(directory), 90, node.brokers[1].log_tail)
+    wait_for_archived(archive, topic, 2, prefix)
+    wait_for(lambda: remote_segments(directory), 90, broker.log_tail)
     wait_for_backup(node)
+    journal.write_until_journaled(broker, node.create_topic("journaled"))
 
-    def for_others(*keys: str) -> list[int]:
-        return [(directory.path / key).stat().st_mode & 0o004 for key in keys]
+    # The kill keeps the journal, and its replay writes meta.properties.
+    broker.kill()
+    assert_only_for_user_and_group(broker.data, directory.path, archive.path)
+    journal.replay(broker.data)
+    assert_only_for_user_and_group(broker.data)
 
-    assert for_others("backup", "tier") == [0, 0]
-    assert for_others("archive", directory.keys("archive/")[0]) == for_others(".", ".")
     # As earlier releases left them.
-    node.stop()
-    for name in ("backup", "tier"):
-        (directory.path / name).chmod(0o755)
+    stray = broker.data / f"old-0.{'0' * 32}-stray"
+    foreign = [broker.data / "reports", directory.path / "reports"]
+    archived = archive.path / (topic if has_own_url else "archive")
+    private = [broker.data / f"{topic}-0", stray, directory.path / "backup", directory.path / "tier", archived]
+    for path in private + foreign:
+        path.mkdir(exist_ok=True)
+        path.chmod(0o755)
+
     node.start()
+    send(node, topic, ["after the upgrade"])
+    wait_for_archived(archive, topic, 3, prefix)
     wait_for_backup(node)
-    assert for_others("backup", "tier") == [0, 0]
+    assert [path.stat().st_mode & 0o777 for path in private] == [0o750] * len(private)
+    assert [path.stat().st_mode & 0o777 for path in foreign] == [0o755] * len(foreign)

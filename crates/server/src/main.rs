@@ -50,6 +50,7 @@ fn main() -> ExitCode {
                 OutputFormat::Table => ReportFormat::Table,
                 OutputFormat::Json => ReportFormat::Json,
             };
+            process::close_new_files_to_others();
             adopt::run(&AdoptArguments { dirs, dry_run, undo, config, format })
         }
         Command::Store(StoreCommand::Check(arguments)) => check_store(arguments),
@@ -150,6 +151,12 @@ fn run_offline(
     for warning in warnings.filter(|warning| matches!(warning, Warning::Unknown { .. })) {
         eprintln!("hanzo-stream: warning: {warning}");
     }
+
+    // The other commands create at most a file for their user, such as digests.
+    if writes != Writes::Nothing {
+        process::close_new_files_to_others();
+    }
+
     match loaded.and_then(|loaded| command(&loaded.config)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -215,8 +215,7 @@ impl Store {
         self.root.check_directory().await?;
         self.restrict_modes(key).await?;
         let copied = self.root.run(PART_BYTES as u64, async move { client.objects().copy(&from, &to).await }).await?;
-        self.found(original, copied).await?;
-        self.restrict_modes(key).await
+        self.found(original, copied).await
     }
 
     /// The size of an object in bytes.
@@ -322,7 +321,7 @@ impl Store {
             let written = self.root.run(bytes as u64, request).await?;
             self.root.check_directory().await?;
             match written {
-                Ok(_) => self.restrict_modes(key).await.map(|()| true),
+                Ok(_) => Ok(true),
                 Err(object_store::Error::AlreadyExists { .. }) if is_create => Ok(false),
                 Err(error) => Err(self.root.classify(&error, None)),
             }

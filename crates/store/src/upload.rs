@@ -74,8 +74,7 @@ impl Upload {
         assert_eq!(self.buffered_bytes, 0, "every byte is in a part");
 
         self.join_parts(|_| true).await?;
-        self.multipart.take().expect("a part was sent").complete(self.parts).await?;
-        self.store.restrict_modes(&self.key).await
+        self.multipart.take().expect("a part was sent").complete(self.parts).await
     }
 
     fn take_part(&mut self) -> PutPayload {

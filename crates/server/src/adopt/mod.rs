@@ -47,6 +47,8 @@ use stream_broker::offline::data_dir::{ADOPTED_DIR, KAFKA_METADATA_DIR, METADATA
 use stream_client::clock;
 use stream_config::{Arguments, Loaded, ServerConfig, Warning};
 
+use crate::offline::give_to_owner;
+
 /// Ours while it is being written, inside Kafka's.
 const ADOPTING_DIR: &str = "hanzo-metadata.adopting";
 
@@ -137,6 +139,12 @@ fn undo(arguments: &AdoptArguments) -> Result<(), AdoptError> {
     if goes_back {
         let disk = WatchedDisk::over(FileDisk);
         undo.carry_out(&disk, WallMillis(clock::wall_millis()), hand_over)?;
+
+        // Kafka could not read what root has written while it recovered the logs.
+        for dir in dirs {
+            give_to_owner(dir).map_err(error::io_error("change the owner of", dir))?;
+        }
+
         report::print_undo(&undo, *format, true, false).map_err(AdoptError::Output)?;
     }
     Ok(())

@@ -28,4 +28,4 @@ pub use recover_quorum::{Confirmation, recover_quorum};
 pub use repair_log::repair_log;
 pub use replay_journal::replay_journal;
 pub use restore::restore_in_place;
-pub(crate) use stopped_node::VOLUME_ENTRIES;
+pub(crate) use stopped_node::{VOLUME_ENTRIES, give_to_owner};

@@ -100,13 +100,18 @@ pub(super) fn lock_all(disk: &dyn Disk, dirs: &[PathBuf]) -> Result<Vec<Box<dyn 
     dirs.iter().filter(|dir| dir.join(log_dir::LOCK).exists()).map(lock).collect()
 }
 
-/// Gives what root has created in a log directory to the directory's owner.
+/// As [`give_to_owner`], with the error of an offline command.
 pub(super) fn restore_owner(dir: &Path) -> Result<(), OfflineError> {
+    give_to_owner(dir).map_err(|error| OfflineError::Owner { dir: dir.to_owned(), error })
+}
+
+/// Gives what root has created in a log directory to the directory's owner.
+pub(crate) fn give_to_owner(dir: &Path) -> io::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
-    let given = fs::metadata(dir).and_then(|owner| if owner.uid() == 0 { Ok(()) } else { give_to(&owner, dir) });
-    given.map_err(|error| OfflineError::Owner { dir: dir.to_owned(), error })
+    let owner = fs::metadata(dir)?;
+    if owner.uid() == 0 { Ok(()) } else { give_to(&owner, dir) }
 }
 
 /// Prints a line. A closed pipe must not interrupt a repair.

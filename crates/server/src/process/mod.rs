@@ -3,6 +3,7 @@
 mod limits;
 mod signals;
 mod supervisor;
+mod umask;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -25,12 +26,14 @@ use crate::ephemeral;
 use crate::service::{Service, is_in_use};
 
 pub use self::signals::exit_at_stop_signals;
+pub use self::umask::close_new_files_to_others;
 
 /// Runs the server until SIGTERM, Ctrl-C or a failure. 0: stopped as told; 2: the configuration or the environment does not allow a
 /// start; 4: the storage failed.
 pub fn run_server(config: ServerConfig, service: Option<Service>) -> ExitCode {
     raise_file_limit();
     leave_no_core();
+    close_new_files_to_others();
     let host = linux_host();
 
     // One thread may wait for the disk: in a direct append, in `sendfile`, or to open a segment. The spare one costs wake-ups, but

@@ -5,7 +5,7 @@
 //!   else is written beside it.
 //! - The metadata log is in whichever directory it is; a new one begins in the first. Partitions without it are refused on a sole
 //!   voter: they would be those of an empty cluster. Any other node copies the log again, under a new directory id.
-//! - Directories with secrets are closed to other users of the machine.
+//! - Directories with records or secrets are closed to other users of the machine.
 //! - A directory that this node had and does not find is missing: the empty place where its disk should be is left alone. So is one that it
 //!   had and cannot read or write, unless that holds the metadata log.
 //! - The cluster id is that of the directories; a new cluster takes the one that was given, or a random one. A node that never
@@ -220,7 +220,9 @@ fn format_dirs(
     let data_dir = open_on(&*host.disk(), &wanted, &mut || Uuid::from_random(clock::random_16()))?;
     let log_dir = &data_dir.log_dirs[data_dir.metadata_index].path;
     permissions::create_metadata_dir(host, log_dir).map_err(unusable(log_dir, "create the metadata log in"))?;
-    close_to_others(log_dir);
+    for dir in &data_dir.log_dirs {
+        close_to_others(&dir.path);
+    }
     Ok(data_dir)
 }
 
