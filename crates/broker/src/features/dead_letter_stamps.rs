@@ -1,4 +1,4 @@
-//! The stamp that says who wrote a dead letter (docs/contributors/adr/2027-01-10-dead-letter-stamps.md).
+//! The stamp that says who wrote a dead letter (docs/contributors/adr/2027-01-09-dead-letter-stamps.md).
 //!
 //! - At every level, the leader removes the stamps that a client has set.
 //! - From [`STAMPS_LEVEL`], when every node does that, it adds its own, with an id that no client could know before.

@@ -1,5 +1,5 @@
 //! A controller listener that other machines reach without a login, although clients need one
-//! (docs/contributors/adr/2027-01-10-an-open-controller-port.md).
+//! (docs/contributors/adr/2027-01-09-an-open-controller-port.md).
 //!
 //! - A sole node serves it only to its own host.
 //! - A cluster denies Kafka's requests to anonymous clients there. NodeMessage is served, because the nodes are anonymous too.

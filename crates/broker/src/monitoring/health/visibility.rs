@@ -64,7 +64,7 @@ fn is_visible(finding: &Finding, sees: Sees<'_>) -> bool {
         HungLogDirectory | SlowLogDirectory | DataOnNoVolume | CordonWithoutEffect => true,
         CaptureRejections | CaptureStatic | CaptureTimestamps => true,
         Store | StoreClone | StoreLag | StoreFailover | ArchiveWithoutStore | BackupOverdue | Restored => true,
-        CertificateNotReloaded | IdentityProviderKeys | OverriddenPassword => true,
+        CertificateNotReloaded | IdentityProviderKeys | OverriddenPassword | OpenControllerPort => true,
 
         // Without a lag, the message lists the partitions that the backup may lack.
         Backup | BackupBehind => finding.lag_ms.is_some(),
