@@ -181,3 +181,25 @@ def test_a_dedicated_controller_follows_its_brokers(network):
     with controller(network) as connection:
         assert delete_orders(connection) == TOPIC_AUTHORIZATION_FAILED
     wait_for(lambda: open_ports(network, pod=1) == {"0:CONTROLLER"}, 60, network.logs, every=0.2)
+
+
+def test_a_broker_only_node_joins_a_single_node_that_has_the_key(network):
+    cluster = SASL | {"KAFKA_KRAFT_CLUSTER_ID": "new", "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS": "0@voter:9094"}
+    voter = cluster | {"KAFKA_CFG_NODE_ID": "0", "KAFKA_CFG_PROCESS_ROLES": "broker,controller"}
+    broker = {"KAFKA_CFG_NODE_ID": "1", "KAFKA_CFG_PROCESS_ROLES": "broker", "KAFKA_CFG_LISTENERS": "SASL_PLAINTEXT://:9092"}
+    network.publish({"voter": 0, "broker": 1})
+    network.run(0, "voter", voter | {"KAFKA_CFG_HANZO_ALLOW_UNSECURED": "true"})
+    wait_for_starts(network, 0)
+
+    with controller(network) as connection:
+        assert delete_orders(connection) == TOPIC_AUTHORIZATION_FAILED
+    assert open_ports(network) == {"0:CONTROLLER"}
+
+    network.run(1, "broker", cluster | broker)
+    wait_for_starts(network, 1)
+
+    # Once another node is registered, the key is no longer needed.
+    network.run(0, "voter", voter)
+    wait_for_starts(network, 0, count=2)
+    with controller(network) as connection:
+        assert read_clock(connection) == 0

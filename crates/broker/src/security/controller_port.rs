@@ -1,7 +1,7 @@
 //! A controller listener that other machines reach without a login, although clients need one
 //! (docs/contributors/adr/2027-01-09-an-open-controller-port.md).
 //!
-//! - A sole node serves it only to its own host.
+//! - A sole node serves it only to its own host. With `hanzo.allow.unsecured` it treats other hosts as a cluster does.
 //! - A cluster denies Kafka's requests to anonymous clients there. NodeMessage is served, because the nodes are anonymous too.
 //! - No new cluster is founded with it (`unsecured::founding_refusal`).
 
@@ -15,7 +15,8 @@ use crate::net::Session;
 
 /// Why a sole node closes the connection of another host.
 pub(crate) const OWN_HOST_ONLY: &str = "a single node whose clients need a login serves a controller listener without one \
-     only to its own host; to add nodes, list them in controller.quorum.voters here, or require a login on this listener";
+     only to its own host; to add voters, list them in controller.quorum.voters here; to add other nodes, require a \
+     login on this listener, or set hanzo.allow.unsecured=true until they have joined";
 
 /// What becomes of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,9 +40,13 @@ pub(crate) fn admission(context: &Context, session: &Session, api: ApiKey) -> Ad
         return Admission::Served;
     }
 
+    if session.is_from_own_host && is_sole(context) {
+        return Admission::Served;
+    }
+
     // Closed and not denied: a new node exits when its registration is denied, but it must wait for this one's restart.
-    if is_sole(context) {
-        return if session.is_from_own_host { Admission::Served } else { Admission::Closed };
+    if serves_only_own_host(context) {
+        return Admission::Closed;
     }
 
     if api == ApiKey::NodeMessage || session.principal != Principal::anonymous() {
@@ -74,6 +79,11 @@ pub(super) fn clients_need_login(config: &ServerConfig) -> bool {
 pub(crate) fn brokers_require_sasl(image: &MetadataImage) -> bool {
     let mut endpoints = image.brokers().flat_map(|broker| &broker.endpoints).peekable();
     endpoints.peek().is_some() && endpoints.all(|endpoint| endpoint.security_protocol.speaks_sasl())
+}
+
+/// Whether other hosts are shut out. No configuration lists a broker-only node, so only the key can announce the first one.
+pub(crate) fn serves_only_own_host(context: &Context) -> bool {
+    !context.config.allow_unsecured && is_sole(context)
 }
 
 /// Whether the configuration lists only this node, and no other one is registered.

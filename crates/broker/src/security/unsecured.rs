@@ -64,7 +64,7 @@ pub(crate) fn warnings(config: &ServerConfig, is_sole: bool) -> Vec<String> {
     let controllers: Vec<_> = unauthenticated_listeners(config).collect();
     if !controllers.is_empty() {
         // The clients of a proxy on this host, such as a service mesh's, look like local ones.
-        let clients = if is_sole && clients_need_login(config) {
+        let clients = if is_sole && !config.allow_unsecured && clients_need_login(config) {
             "only this host, and the clients of a proxy on it,"
         } else {
             "other machines"

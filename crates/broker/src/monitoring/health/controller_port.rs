@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::security::controller_port;
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
-    if controller_port::is_sole(broker) {
+    if controller_port::serves_only_own_host(broker) {
         return Vec::new();
     }
 

@@ -6,7 +6,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.allow.unsecured", "false")
         .honoured()
         .doc("Whether a cluster with ACLs or SCRAM users may start without an authorizer or authentication.")
-        .note("Without it such a start is refused, except for users created ahead of a move to SASL. It also lets a cluster be founded whose clients need a login and whose controller listener needs none (docs/security.md)."),
+        .note("Without it such a start is refused, except for users created ahead of a move to SASL. If clients need a login and the controller listener needs none, it also lets a cluster be founded, and other nodes join a single one (docs/security.md)."),
     unset("hanzo.archive.url", ConfigType::String)
         .honoured()
         .doc("Where archived topics are written; `archive` below `hanzo.store.url` if not set.")
