@@ -20,6 +20,7 @@ from lib.wire import Connection
 
 BROKER_SETTINGS = {"delegation.token.secret.key": "key-of-the-tokens"}
 NEW_PASSWORD = "a-new-password"
+NODE_CLIENT_ID = "hanzo-stream-broker"
 SECONDS = 60
 
 
@@ -171,3 +172,48 @@ def test_the_nodes_keep_their_connections_when_their_password_changes(tmp_path, 
     # A Fetch that was already waiting could carry the first record.
     assert is_replicated()
     assert is_replicated()
+
+
+def test_a_client_that_poses_as_a_node_ends_with_its_user_or_token(production, log_in, monkeypatch):
+    user = "user-posing"
+    set_password(production, user, password(user))
+    production.allow(user, "--cluster", "--operation", "ClusterAction")
+    token = create_token(log_in(Scram(user, password(user))))
+    production.sync()
+
+    monkeypatch.setattr("lib.wire.CLIENT_ID", NODE_CLIENT_ID)
+    address = production.brokers[4].address("INTERNAL")
+    with Connection(address, SECONDS, production.tls) as by_password, Connection(address, SECONDS, production.tls) as by_token:
+        assert is_accepted(by_password, Scram(user, password(user)))
+        assert is_accepted(by_token, token)
+
+        # It could be a node with a user of its own, whose password is being rotated.
+        set_password(production, user, NEW_PASSWORD)
+        assert is_served(by_password)
+        assert not is_served(by_token)
+
+        production.command("users", "delete", user)
+        assert not is_served(by_password)
+
+
+def test_no_client_of_a_single_node_passes_for_another_node(tmp_path, request, monkeypatch):
+    def store(secret: str) -> None:
+        (tmp_path / "root.password").write_text(secret)
+        cluster.command("users", "create", "root", "--password-file", str(tmp_path / "root.password"))
+
+    settings = {
+        "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+        "inter.broker.listener.name": "NODES",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": "User:ANONYMOUS;User:root",
+    }
+    cluster = Cluster(tmp_path, 1, settings, listeners={"NODES": "SASL_PLAINTEXT"})
+    request.addfinalizer(cluster.kill)
+    cluster.start()
+    store(password("root"))
+
+    monkeypatch.setattr("lib.wire.CLIENT_ID", NODE_CLIENT_ID)
+    with Connection(cluster.brokers[1].address("NODES")) as client:
+        assert is_accepted(client, Scram("root", password("root")))
+        store(NEW_PASSWORD)
+        assert not is_served(client)
