@@ -217,3 +217,21 @@ def test_no_client_of_a_single_node_passes_for_another_node(tmp_path, request, m
         assert is_accepted(client, Scram("root", password("root")))
         store(NEW_PASSWORD)
         assert not is_served(client)
+
+
+def test_kafka_configs_changes_its_own_user_and_users_create_keeps_the_iterations(production, log_in):
+    user = "user-iterations"
+    set_password(production, user, password(user))
+    production.allow(user, "--cluster", "--operation", "Alter")
+
+    # The mechanism whose credential changes first.
+    properties = production.properties(user)
+    properties.write_text(properties.read_text().replace("sasl.mechanism=PLAIN", "sasl.mechanism=SCRAM-SHA-256"))
+    both = f"SCRAM-SHA-256=[iterations=8192,password={NEW_PASSWORD}],SCRAM-SHA-512=[password={NEW_PASSWORD}]"
+    done = production.run("kafka-configs", "--alter", "--entity-type", "users", "--entity-name", user, "--add-config", both, user=user)
+    assert done.returncode == 0, done.stderr
+
+    connections = [log_in(Scram(user, NEW_PASSWORD, hash_name)) for hash_name in ("sha256", "sha512")]
+    assert None not in connections
+    set_password(production, user, NEW_PASSWORD)
+    assert all(map(is_served, connections))

@@ -238,7 +238,8 @@ impl UserWork {
             UserWork::Set { password: Err(problem), .. } => Err(CliError::usage(problem)),
             UserWork::Set { password: Ok(password), mechanisms } => {
                 let iterations = NonZeroU32::new(ITERATIONS_MIN).unwrap_or(NonZeroU32::MIN);
-                let set = client.set_scram_password(name, mechanisms, password, iterations).await;
+                let credentials: Vec<_> = mechanisms.iter().map(|it| (*it, password, iterations)).collect();
+                let set = client.set_scram_credentials(name, &credentials).await;
                 set.tried(|| format!("setting the password of user '{name}'"))
             }
             UserWork::Refuse => Err(refusal(name)),

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
-use stream_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
+use stream_client::ScramUser;
+use stream_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramMechanism};
 
 use super::{MechanismArgument, declared, mechanisms, password, warn_of_declared_password};
 use crate::connection::ConnectionArguments;
@@ -36,9 +37,9 @@ pub struct CreateArguments {
     /// The SCRAM mechanism [default: SCRAM-SHA-256 and SCRAM-SHA-512]
     #[arg(long, value_enum, ignore_case = true)]
     mechanism: Vec<MechanismArgument>,
-    /// SCRAM iterations; more slow down both password guessing and authentication
-    #[arg(long, value_name = "N", default_value_t = ITERATIONS_MIN, value_parser = clap::value_parser!(u32).range(i64::from(ITERATIONS_MIN)..=i64::from(ITERATIONS_MAX)))]
-    iterations: u32,
+    /// SCRAM iterations; more slow down both password guessing and authentication [default: the user's, or 4096]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(i64::from(ITERATIONS_MIN)..=i64::from(ITERATIONS_MAX)))]
+    iterations: Option<u32>,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -52,30 +53,38 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
         (None, None) => password::ask(name)?,
     };
     let mechanisms = mechanisms(&arguments.mechanism);
-    let iterations = NonZeroU32::new(arguments.iterations).ok_or_else(|| CliError::usage("--iterations is 0"))?;
 
     // Before the change, after which a user who changes its own password could not log in to the other brokers.
     let is_declared = declared(&client).await.is_ok_and(|users| users.contains_key(name));
-    let existed = client
-        .scram_users(Some(std::slice::from_ref(name)))
-        .await
-        .tried(|| format!("looking for user '{name}'"))?
-        .iter()
-        .any(|user| user.name == *name);
+    let found =
+        client.scram_users(Some(std::slice::from_ref(name))).await.tried(|| format!("looking for user '{name}'"))?;
+    let existing = found.iter().find(|user| user.name == *name);
+    let existed = existing.is_some();
 
-    client
-        .set_scram_password(name, &mechanisms, &password, iterations)
-        .await
-        .tried(|| format!("creating user '{name}'"))?;
+    let mut credentials = Vec::new();
+    for &mechanism in &mechanisms {
+        // Other iterations would make another credential of the same password, and close its connections.
+        let iterations = arguments.iterations.or_else(|| stored_iterations(existing?, mechanism));
+        let iterations = NonZeroU32::new(iterations.unwrap_or(ITERATIONS_MIN));
+        credentials.push((mechanism, &password, iterations.ok_or_else(|| CliError::usage("--iterations is 0"))?));
+    }
+
+    client.set_scram_credentials(name, &credentials).await.tried(|| format!("creating user '{name}'"))?;
     if is_declared {
         warn_of_declared_password(name);
     }
 
     let names: Vec<&str> = mechanisms.iter().map(|mechanism| mechanism.name()).collect();
     if arguments.connection.is_json() {
-        let iterations = arguments.iterations;
+        let iterations = credentials.iter().map(|(_, _, iterations)| iterations.get()).min();
         return print_json(&json!({"name": name, "created": !existed, "mechanisms": names, "iterations": iterations}));
     }
     let done = if existed { "has a new password" } else { "created" };
     print(&format!("{name} {done}: {}\n", names.join(", ")))
+}
+
+/// `None` also for a number that a new credential may not have.
+fn stored_iterations(user: &ScramUser, mechanism: ScramMechanism) -> Option<u32> {
+    let (_, iterations) = user.credentials.iter().find(|(name, _)| name == mechanism.name())?;
+    u32::try_from(*iterations).ok().filter(|iterations| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(iterations))
 }

@@ -1,5 +1,6 @@
 //! DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554).
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -61,26 +62,27 @@ impl Client {
         }
     }
 
-    /// Gives a user credentials for these mechanisms, in place of those that it has for them. The password itself does
-    /// not leave this machine.
+    /// Gives a user credentials, each of a mechanism, a password and its iterations, in place of those that it has for
+    /// these mechanisms. No password leaves this machine.
     ///
     /// On hanzo-stream the user keeps its salts. The same password and iterations then give the same credentials, which
     /// closes no connection.
     ///
     /// # Errors
     /// Kafka's error, or when no broker answers in time.
-    pub async fn set_scram_password(
+    pub async fn set_scram_credentials(
         &self,
         user: &str,
-        mechanisms: &[ScramMechanism],
-        password: &Secret,
-        iterations: std::num::NonZeroU32,
+        credentials: &[(ScramMechanism, &Secret, NonZeroU32)],
     ) -> Result<(), ClientError> {
         let is_hanzo_stream = self.is_hanzo_stream().await?;
         let salts = if is_hanzo_stream { Box::pin(self.scram_salts(user)).await? } else { Vec::new() };
 
         let mut upsertions = Vec::new();
-        for mechanism in distinct(mechanisms) {
+        for &mechanism in ScramMechanism::ALL {
+            // A request may name each mechanism only once, so the last entry counts.
+            let Some(&(_, password, iterations)) = credentials.iter().rfind(|it| it.0 == mechanism) else { continue };
+
             let kept = salts.iter().find(|(code, salt)| *code == mechanism.code() && salt.len() >= KEPT_SALT_BYTES_MIN);
             let salt = kept.map_or_else(random_salt, |(_, salt)| salt.clone());
             let salted_password = mechanism.salted_password(password.as_bytes(), &salt, iterations);

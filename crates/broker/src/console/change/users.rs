@@ -36,7 +36,7 @@ pub(super) fn set_password(
         }
         let (client, secret) = (pages.client_within(CHANGE_WAIT_MAX), Secret::new(password.0.as_bytes()));
         for (mechanism, iterations) in credentials {
-            run(client.set_scram_password(user, &[mechanism], &secret, iterations))?;
+            run(client.set_scram_credentials(user, &[(mechanism, &secret, iterations)]))?;
         }
     }
     let overrides = "A stored password overrides it at once: its SCRAM logins fail until you delete this user here.";

@@ -53,9 +53,14 @@ pub(super) async fn alter(
     }
     let deletions: Vec<ScramMechanism> =
         delete.iter().map(|key| mechanism(key, "deleted")).collect::<Result<_, ToolError>>()?;
-    for (mechanism, (iterations, password)) in upsertions {
-        client.set_scram_password(name, &[mechanism], &password, iterations).await?;
+
+    // Together, because the first change of this command's own password closes its connection.
+    let credentials: Vec<_> =
+        upsertions.iter().map(|(mechanism, (iterations, password))| (*mechanism, password, *iterations)).collect();
+    if !credentials.is_empty() {
+        client.set_scram_credentials(name, &credentials).await?;
     }
+
     for mechanism in deletions {
         client.delete_scram_credential(name, mechanism).await?;
     }
