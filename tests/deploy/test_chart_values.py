@@ -91,6 +91,11 @@ def test_sasl_without_an_authorizer_is_refused(flags):
     assert "SASL without an authorizer" in refusal(flags)
 
 
+@pytest.mark.parametrize("case", ["extra", "external"])
+def test_the_refusal_keeps_the_nodes_on_a_plaintext_listener_authorized(case):
+    assert "super.users: User:a;User:inter_broker_user;User:controller_user;User:ANONYMOUS\n" in refusal(NO_AUTHORIZER[case])
+
+
 def test_both_ways_of_the_refusal_render():
     message = refusal(SASL_SSL)
 

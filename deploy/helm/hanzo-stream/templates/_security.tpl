@@ -179,10 +179,19 @@ Without a listener's name, any listener may provide it. Values that this chart d
 {{- $authorizer = dig "authorizer.class.name" $authorizer (.Values.config | default dict) | default "" | toString | trim }}
 {{- if and (contains "SASL" $protocols) (not $authorizer) (not $sasl.everyUserIsAdmin) }}
 {{- $users := list (($sasl.client).users | default (list "admin") | first) ($sasl.interbroker).user ($sasl.controller).user }}
+{{- /* Beside a listener without SASL, these users alone would shut out its clients, and the nodes if they use it. */}}
+{{- $isMixed := false }}
+{{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+{{- if not (contains "SASL" .protocol) }}{{ $isMixed = true }}{{ end }}
+{{- end }}
+{{- if $isMixed }}{{ $users = append $users "ANONYMOUS" }}{{ end }}
 {{- $lines := list "SASL without an authorizer lets every user do everything, such as delete topics. Choose one:" }}
 {{- $lines = append $lines "- To enforce ACLs, put these under config, with your administrator as the first super user. Other users then need ACLs (docs/security.md#authorization-and-acls)." }}
 {{- $lines = append $lines "    authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer" }}
 {{- $lines = append $lines (print "    super.users: User:" (compact $users | uniq | join ";User:")) }}
+{{- if $isMixed }}
+{{- $lines = append $lines "  ANONYMOUS stands for the nodes and clients on the listeners without SASL. If those need certificates, list their subjects instead." }}
+{{- end }}
 {{- $lines = append $lines "- To let every user do everything, set sasl.everyUserIsAdmin=true. That leaves a running release as it is." }}
 {{- fail (join "\n" $lines) }}
 {{- end }}
