@@ -341,6 +341,19 @@ def test_a_forged_dead_letter_waits_until_its_writer_is_trusted(production, topi
     assert [replay(production, letters, bills, *trusting)["sent"] for _ in range(2)] == [150, 0]
 
 
+def test_a_full_batch_of_small_dead_letters_is_accepted(production, topics):
+    """librdkafka's batches have 10,000 records, whose stamps alone are above `max.message.bytes`."""
+    bills, letters = topics
+    batch = letter(bills, *[b"x" * 10] * 10_000)
+    batch.timestamp_step_ms = 0
+    limit = len(batch.encode())
+    production.command("topics", "alter", letters, "--config", f"max.message.bytes={limit}")
+    production.sync()
+
+    append(production, letters, batch)
+    assert count(production, letters) == 10_000
+
+
 def test_the_console_replays_by_the_writers_present_permissions(production, validated):
     topic, letters = validated
     user = writer_of(production, topic, letters)

@@ -2,12 +2,15 @@
 
 use bytes::Bytes;
 use stream_codec::batch::{BATCH_OVERHEAD_BYTES, BatchBuilder, BatchError, HEADER_BYTES, marks_dead_letter, set_stamp};
+use stream_codec::compression::Compression;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
 use crate::{CheckError, CheckRules, CheckedBatch};
 
 /// Stamps may grow a batch to this multiple of `max.message.bytes`. The producer knows nothing of them when it fills its batch.
 const GROWTH_MAX: usize = 2;
+/// The most that a stamp adds to a record beside its value: the header's name, and the lengths.
+const STAMP_OVERHEAD_BYTES: usize = 32;
 
 impl CheckedBatch {
     /// Whether a client's batch has to pass [`CheckedBatch::stamp_dead_letters`] before it is appended.
@@ -22,8 +25,9 @@ impl CheckedBatch {
     pub fn stamp_dead_letters(self, stamp: Option<&Bytes>, rules: &CheckRules) -> Result<CheckedBatch, CheckError> {
         let mut header = self.header;
         let bytes_max = rules.message_bytes_max.saturating_mul(GROWTH_MAX);
+        let compression = self.stamped_compression(stamp, rules)?;
         let mut builder = BatchBuilder::new()
-            .compression(header.attributes.compression()?)
+            .compression(compression)
             .compression_level(rules.compression.and(rules.compression_level))
             .base_timestamp(header.base_timestamp);
 
@@ -51,15 +55,31 @@ impl CheckedBatch {
         // The producer's own header is kept, with its id, its sequence and its transaction.
         header.batch_length =
             i32::try_from(bytes - BATCH_OVERHEAD_BYTES).map_err(|_| BatchError::TooLarge { bytes })?;
+        header.attributes = header.attributes.with_compression(compression);
         header.seal(&body);
         Ok(CheckedBatch { header, body, buffer_bytes: bytes, decompressed: None, ..self })
+    }
+
+    /// The batch's own codec, unless it has none and the stamps may not fit. Those of small records are larger than the
+    /// batch itself, and librdkafka does not split a rejected batch.
+    fn stamped_compression(&self, stamp: Option<&Bytes>, rules: &CheckRules) -> Result<Compression, BatchError> {
+        let own = self.header.attributes.compression()?;
+        if own != Compression::None || rules.compression.is_some() {
+            return Ok(own);
+        }
+
+        let records = usize::try_from(self.header.record_count).unwrap_or(0);
+        let added = stamp.map_or(0, |stamp| (stamp.len() + STAMP_OVERHEAD_BYTES).saturating_mul(records));
+        let fits = self.size().saturating_add(added) <= rules.message_bytes_max;
+
+        // Every consumer reads gzip.
+        Ok(if fits { own } else { Compression::Gzip })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use stream_codec::batch::{Batch, BatchHeader, RecordHeader, STAMP_HEADER, TimestampType};
-    use stream_codec::compression::Compression;
     use stream_types::{ProducerEpoch, ProducerId, Sequence, WallMillis};
 
     use super::*;
@@ -132,10 +152,22 @@ mod tests {
     #[test]
     fn a_full_batch_has_room_for_stamps_but_not_without_limit() {
         let batch = checked(Compression::None, 1000, &[header("dead_letter.topic", "billing")]);
-        let rules = CheckRules { message_bytes_max: batch.size(), ..RULES };
+        let rules = CheckRules { message_bytes_max: batch.size(), compression: Some(Compression::None), ..RULES };
         let stamp = |bytes: usize| batch.clone().stamp_dead_letters(Some(&Bytes::from(vec![0; bytes])), &rules);
 
         assert!(stamp(100).is_ok());
         assert!(matches!(stamp(2000), Err(CheckError::Batch(BatchError::TooLarge { .. }))));
+    }
+
+    #[test]
+    fn a_batch_is_compressed_if_its_stamps_would_not_fit() {
+        let target = header("dead_letter.topic", "billing");
+        let batch = checked(Compression::None, 1000, std::slice::from_ref(&target));
+        let rules = CheckRules { message_bytes_max: batch.size(), ..RULES };
+        let stamp = RecordHeader { key: Bytes::from(STAMP_HEADER), value: Some(Bytes::from(vec![0; 2000])) };
+
+        let stamped = batch.stamp_dead_letters(stamp.value.as_ref(), &rules).unwrap();
+        assert!(stamped.size() <= rules.message_bytes_max);
+        assert_eq!(stored_headers(&stamped), [vec![], vec![stamp, target]]);
     }
 }
