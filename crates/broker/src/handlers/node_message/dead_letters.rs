@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_client::{AuthorizeWriters, StampRules, WriterLogin};
+use stream_metadata::{MetadataImage, TopicImage};
 use stream_rpc::{from_json, to_json};
 use stream_security::Principal;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
+use stream_types::mirror::MirrorState;
 
 use super::command_line::resource_name;
 use super::{Request, respond_blocking};
@@ -20,17 +22,30 @@ pub(super) fn stamp_rules(broker: &Broker, content: &[u8]) -> Result<Bytes, Erro
     let image = broker.image();
     let topic = image.topic(resource_name(content)?).ok_or(ErrorCode::UnknownTopicOrPartition)?;
 
-    // A mirror copies batches as they are, and its source may let a client set any header.
-    let mut first_offsets = BTreeMap::new();
-    if image.mirror(topic.id).is_some() {
-        for index in topic.partitions.keys() {
-            let promotion = image.mirror_role(topic.id, *index).and_then(|role| role.promotion);
-            first_offsets.insert(index.get(), promotion.map_or(i64::MAX, |promotion| promotion.offset.get()));
-        }
+    let allows_everyone = !broker.authorization.is_on();
+    Ok(to_json(&StampRules { allows_everyone, id: stamp_id(&image), first_offsets: first_offsets(&image, topic) }))
+}
+
+/// Where the records end that may be another cluster's. A mirror copies batches as they are, and its source may let a client
+/// set any header. `topics restore` copies them again, and does not record whether their topic was a mirror.
+fn first_offsets(image: &MetadataImage, topic: &TopicImage) -> BTreeMap<i32, i64> {
+    let mut offsets = BTreeMap::new();
+    let has_mirrored = !image.mirror_source().cluster_id.is_empty();
+    if !has_mirrored {
+        return offsets;
     }
 
-    let allows_everyone = !broker.authorization.is_on();
-    Ok(to_json(&StampRules { allows_everyone, id: stamp_id(&image), first_offsets }))
+    for index in topic.partitions.keys() {
+        let Some(role) = image.mirror_role(topic.id, *index) else { continue };
+        let first = match role.promotion {
+            Some(promotion) => promotion.offset.get(),
+            // The partition was added after the promotion.
+            None if role.state == MirrorState::Promoted => 0,
+            None => i64::MAX,
+        };
+        offsets.insert(index.get(), first);
+    }
+    offsets
 }
 
 pub(super) fn authorize_writers(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
