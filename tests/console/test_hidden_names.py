@@ -10,11 +10,13 @@ from lib.batch import Batch
 from lib.broker import wait_for
 from lib.console_cluster import SECONDS, api, commit
 from lib.group_members import BareGroup
+from lib.mirror import mirror, mirror_settings
 from lib.object_store import Directory
 from lib.produce import produce
-from lib.production import ADMIN
+from lib.production import ADMIN, OneNode, deployed
 from lib.proxy import Visitor
 from lib.queues import REJECT, SETTINGS, Queue, dead_letters_to, queues_of
+from security.test_starting_node import OPEN
 
 HIDDEN = re.compile(r"zz_[a-z_]+")
 CLASSIC = "classic"
@@ -130,3 +132,33 @@ def test_nothing_names_what_the_user_may_not_describe(own_production, tmp_path):
 
     found = {place: set(HIDDEN.findall(read(cluster, user, place))) for place in every_place(cluster, queue)}
     assert {place: names for place, names in found.items() if names} == {}
+
+
+def check_is_hidden_by(node: OneNode, command: str, name: str, *denials: tuple[str, ...]) -> str:
+    """Returns what the command prints once its user is denied these."""
+    assert name in read(node, ADMIN, command)
+    for denial in denials:
+        node.command("acls", "add", "--deny", "--principal", "User:*", *denial)
+    wait_for(lambda: name not in read(node, ADMIN, command), SECONDS, f"{command} hides {name}", every=0.2)
+    return read(node, ADMIN, command)
+
+
+def test_the_checklist_does_not_quote_a_catalog_error(tmp_path):
+    catalog = tmp_path / "catalog.yaml"
+    catalog.write_text("naming: {groups: kebab-case}\n")
+    with deployed(OneNode(tmp_path / "node", OPEN | {"hanzo.catalog.file": str(catalog)})) as node:
+        node.start()
+        catalog.write_text("topics:\n  zz_declared: {}\n  zz_declared: {}\n")
+
+        shown = check_is_hidden_by(node, "cluster check", "zz_declared", ("--topic", "zz_declared", "--operation", "Describe"))
+        assert f"a start would fail: {catalog} line 3" in shown
+
+
+def test_a_mirror_does_not_name_what_only_its_source_has(tmp_path):
+    with deployed(OneNode(tmp_path / "node", OPEN | mirror_settings(tmp_path / "source.properties"))) as node:
+        node.start()
+        mirror(node, "skip", "group:zz_skipped")
+        node.command("acls", "add", "--principal", "User:*", "--cluster", "--operation", "All")
+
+        denials = ("--group", "zz_skipped", "--operation", "Describe"), ("--cluster", "--operation", "Alter")
+        assert json.loads(check_is_hidden_by(node, "mirror status", "zz_skipped", *denials))["skipped"] == []

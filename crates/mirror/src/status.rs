@@ -17,6 +17,7 @@ use crate::{ClusterProgress, Survey, tombstones};
 pub(crate) const STALLED_MILLIS: i64 = 10_000;
 
 const UNCOUNTED: &str = "; each cluster may have records that the other lacks, even at the same offsets";
+const DETAILS_HIDDEN: &str = "the details need Describe on all topics and groups";
 
 /// What the mirror coordinator's last round has found.
 #[derive(Clone, Debug, Default)]
@@ -393,33 +394,20 @@ fn split_group(group: &GroupStatus) -> Option<Finding> {
 }
 
 impl Status {
-    /// Removes the topics and groups for which the caller lacks Describe, and every line that names one. Their problems still count.
-    pub fn hide(&mut self, hidden: &BTreeSet<String>) {
-        let is_name = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
-        let names_hidden = |text: &str| {
-            let mut words = text.split(|letter| !is_name(letter));
-            words.any(|word| {
-                hidden.contains(word) || word.rsplit_once('-').is_some_and(|(topic, _)| hidden.contains(topic))
-            }) || hidden.iter().any(|name| !name.chars().all(is_name) && text.contains(name))
-        };
-        self.topics.retain(|topic| !hidden.contains(&topic.name));
-        self.groups.retain(|group| !hidden.contains(&group.group));
-        self.topics.iter_mut().for_each(|topic| topic.obstacles.retain(|obstacle| !names_hidden(obstacle)));
-        self.skipped.retain(|item| !names_hidden(item));
-        self.notes.retain(|note| !names_hidden(&note.message));
-        for finding in self.problems.iter_mut().filter(|it| names_hidden(&it.message)) {
-            *finding = Finding::new(
-                &finding.kind,
-                "",
-                format!("{} concerns a topic or group that you may not describe", finding.kind),
-            );
+    /// For a caller who may not describe every topic and group. Problems keep their kind, so that they still count.
+    pub fn hide(&mut self, sees_topic: impl Fn(&str) -> bool, sees_group: impl Fn(&str) -> bool) {
+        self.topics.retain(|topic| sees_topic(&topic.name));
+        self.groups.retain(|group| sees_group(&group.group));
+
+        // A text can quote an error of the source, which may name what only the source has. No search would find such a name.
+        self.notes.clear();
+        self.skipped.clear();
+        for finding in self.problems.iter_mut().chain(&mut self.differences) {
+            *finding = Finding::new(&finding.kind, "", format!("{}: {DETAILS_HIDDEN}", finding.kind));
         }
         self.problems.dedup();
-
-        // These can name topics and groups that only the source has, which `hidden` lacks.
-        self.notes.retain(|note| note.kind != ProblemKind::MirrorSkipped.name());
-        for difference in &mut self.differences {
-            difference.message = format!("{}: the details need Describe on all topics and groups", difference.kind);
+        for topic in self.topics.iter_mut().filter(|topic| !topic.obstacles.is_empty()) {
+            topic.obstacles = vec![DETAILS_HIDDEN.to_owned()];
         }
     }
 }

@@ -1,10 +1,9 @@
 //! The requests of `hanzo-stream mirror`. A response is a `Result` as one line of JSON; record batches may follow it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status, VerifyRequest};
+use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, VerifyRequest};
 use stream_mirror::peer::PeerRequest;
 use stream_rpc::{from_json, to_json};
 use stream_security::acl::{Operation, ResourceType};
@@ -47,7 +46,8 @@ async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content
             let sees_all =
                 broker.would_let_on_cluster(&session, Operation::Alter) || broker.would_show_everything(&session);
             if !sees_all && let Ok(status) = &mut status {
-                status.hide(&hidden_names(&broker, &session, status));
+                let sees = |kind: ResourceType, name: &str| broker.would_let(&session, Operation::Describe, kind, name);
+                status.hide(|topic| sees(ResourceType::Topic, topic), |group| sees(ResourceType::Group, group));
             }
             Ok(to_json(&status))
         }
@@ -64,19 +64,6 @@ async fn describe_role(broker: &Broker, session: &Session, mut request: PeerRequ
         peer.hidden_topics = broker.mirrors.count_hidden_topics(except, may_describe).await;
     }
     Ok(to_json(&peer))
-}
-
-/// The topics and groups of both clusters that the caller may not describe.
-fn hidden_names(broker: &Broker, session: &Session, status: &Status) -> BTreeSet<String> {
-    let image = broker.image();
-    let is_group = |name: &str| status.groups.iter().any(|group| group.group == name);
-    let named =
-        status.problems.iter().map(|problem| problem.name.as_str()).filter(|name| !name.is_empty() && !is_group(name));
-    let topics = image.topics().iter().map(|topic| &*topic.name).chain(named).map(|name| (ResourceType::Topic, name));
-    let groups = status.groups.iter().map(|group| (ResourceType::Group, group.group.as_str()));
-    let hidden =
-        topics.chain(groups).filter(|(kind, name)| !broker.would_let(session, Operation::Describe, *kind, name));
-    hidden.map(|(_, name)| name.to_owned()).collect()
 }
 
 async fn change(broker: Arc<Broker>, audited: AuditedChange, request: ChangeRequest) -> Result<Changed, Refusal> {

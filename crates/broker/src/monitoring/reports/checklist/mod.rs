@@ -46,7 +46,7 @@ impl Reporter<'_> {
             Item::Certificates => vec![security::certificates(broker)],
             Item::Metrics => vec![metrics(broker)],
             Item::Settings => settings::values(broker, image),
-            Item::Restart => restart::check(broker),
+            Item::Restart => restart::check(broker, broker.would_show_everything(self.session)),
             Item::Reachable | Item::Registry | Item::Health => Vec::new(),
         };
         items.map(|item| (item.name().to_owned(), verdicts(item))).collect()

@@ -6,7 +6,7 @@
 use std::fs;
 
 use stream_admin::checklist::Verdict;
-use stream_config::{Loaded, ServerConfig, Warning};
+use stream_config::{ConfigError, Loaded, ServerConfig, Warning};
 
 use super::or_ok;
 use crate::broker::Broker;
@@ -14,7 +14,8 @@ use crate::load_config;
 
 const REMEDY: &str = "correct the broker's files, and do not restart it before that";
 
-pub(super) fn check(broker: &Broker) -> Vec<Verdict> {
+/// The error of a catalog can name any of its topics and groups, so it is quoted only if the user `sees_everything`.
+pub(super) fn check(broker: &Broker, sees_everything: bool) -> Vec<Verdict> {
     let running = &broker.config;
     let Some(arguments) = running.arguments.as_ref().filter(|_| !running.is_ephemeral) else {
         return vec![Verdict::ok("this broker does not restart")];
@@ -27,6 +28,12 @@ pub(super) fn check(broker: &Broker) -> Vec<Verdict> {
 
     let Loaded { config, warnings } = match load_config(arguments) {
         Ok(loaded) => loaded,
+        Err(ConfigError::Catalog { path, error }) if !sees_everything => {
+            let (path, position) = (path.display(), error.at);
+            let message =
+                format!("a start would fail: {path} {position}: the details need Describe on all topics and groups");
+            return vec![Verdict::warning(message, REMEDY)];
+        }
         Err(error) => return vec![Verdict::warning(format!("a start would fail: {error}"), REMEDY)],
     };
 
