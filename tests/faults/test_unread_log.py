@@ -45,6 +45,20 @@ def test_the_broker_works_and_stops_while_nobody_reads_its_log(unread, topic_nam
     assert process.wait(30) == 0
 
 
+def test_an_audit_event_that_nobody_has_read_survives_a_kill(unread, topic_name):
+    broker, process = unread
+    topic = topic_name()
+    with Connection(broker.bootstrap, 30) as connection:
+        # A confirmation of the first event would be committed before the last topic.
+        for name in (topic, topic_name(), topic_name()):
+            create_topic(connection, name)
+    process.kill()
+    process.wait(10)
+
+    broker.start()
+    wait_for(lambda: any(f'action=CreateTopics what="topic {topic} ' in line for line in broker.log_lines()), 60, broker.log_tail)
+
+
 def test_lines_that_were_dropped_are_counted_once_somebody_reads(unread):
     _, process = unread
     lines: list[str] = []

@@ -21,6 +21,7 @@ use super::line_limit::LineLimit;
 use super::standard_error;
 use crate::clock::Clock;
 
+pub(crate) use super::standard_error::flush;
 pub use super::standard_error::{finish, last_words};
 
 const VERSION_MESSAGE: &str = concat!("hanzo-stream ", env!("CARGO_PKG_VERSION"), " is starting");

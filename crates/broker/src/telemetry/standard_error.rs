@@ -46,6 +46,11 @@ pub fn finish() -> bool {
     QUEUE.get().is_none_or(|queue| queue.finish(FINISH_MAX))
 }
 
+/// As [`finish`], for a task.
+pub(crate) async fn flush() -> bool {
+    QUEUE.get().is_none() || tokio::task::spawn_blocking(finish).await.unwrap_or(false)
+}
+
 /// Says why the process ends, behind all log lines. Nobody is told where nobody reads: the end does not wait for a reader.
 pub fn last_words(text: impl fmt::Display) {
     if finish() {

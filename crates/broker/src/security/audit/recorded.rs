@@ -18,6 +18,7 @@ use stream_types::{NodeId, Uuid};
 use super::event::{Event, principal_of};
 use super::{AuditTrail, Queued};
 use crate::context::Context;
+use crate::telemetry::logging;
 
 /// The pause after the audit topic or the controller has failed.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -57,7 +58,8 @@ pub(super) async fn deliver(context: Arc<Context>, trail: Arc<AuditTrail>) {
 
         let mut has_failed = false;
         if let Some(confirmation) = trail.confirmation(&context) {
-            has_failed = context.controller.submit(confirmation).await.is_err();
+            // Lines for a pipe wait in memory, where a kill would lose them after their confirmation.
+            has_failed = !logging::flush().await || context.controller.submit(confirmation).await.is_err();
         }
 
         let failed = trail.deliveries_in(DeliveryState::Failed);
@@ -99,7 +101,11 @@ impl AuditTrail {
     /// Confirms what a stopping broker has written, so that it is not repeated.
     pub(super) async fn confirm_last(&self, context: &Context) {
         if let Some(confirmation) = self.confirmation(context) {
-            let confirmed = context.controller.submit_while_stopping(confirmation);
+            let confirmed = async {
+                if logging::flush().await {
+                    context.controller.submit_while_stopping(confirmation).await;
+                }
+            };
             let _ = tokio::time::timeout(LAST_CONFIRMATION_MAX, confirmed).await;
         }
     }
