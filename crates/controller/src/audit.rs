@@ -11,7 +11,7 @@ use crate::QuorumController;
 
 /// Gives the action and the text of an event for each thing that a command has changed, according to its reply.
 /// The broker supplies it, because the texts use names that are defined above this crate.
-pub type DescribeChange = fn(&AuditedCommand, &Reply) -> Vec<(&'static str, String)>;
+pub type DescribeChange = fn(&AuditedCommand, &Reply) -> Vec<(String, String)>;
 
 impl<Token> QuorumController<Token> {
     /// Without this, no entry has audit events.

@@ -1,6 +1,7 @@
 //! Audited commands: the entry of a change also has its audit events, so that they are committed together.
 //!
 //! - A change is never refused for its events. Its reply says how many of them the entry has, and the sender logs the others.
+//! - A node's own command, and one with supplied events, has none if it changes nothing: such commands are repeated freely.
 //! - The events stay in the image until a broker confirms that it has reported them.
 
 use std::collections::BTreeSet;
@@ -25,8 +26,35 @@ pub struct AuditedCommand {
     pub client: Option<AuditedClient>,
     /// What each event says beyond the command.
     pub detail: String,
+    /// The events that cannot be derived from the command.
+    pub events: Vec<SuppliedEvent>,
     /// The change itself.
     pub command: Command,
+}
+
+/// An event whose text only the sender knows, because its command is one step of a request. It counts if that command succeeds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SuppliedEvent {
+    /// The name of the request.
+    pub action: String,
+    /// What it changes.
+    pub what: String,
+    /// For a command of mirrors: the event does not count if this topic is refused.
+    pub topic: Option<String>,
+}
+
+impl AuditedCommand {
+    /// A command without a detail or supplied events.
+    pub fn new(node_id: NodeId, client: Option<AuditedClient>, command: Command) -> AuditedCommand {
+        AuditedCommand { node_id, client, detail: String::new(), events: Vec::new(), command }
+    }
+}
+
+impl SuppliedEvent {
+    /// An event about the command as a whole.
+    pub fn new(action: &str, what: String) -> SuppliedEvent {
+        SuppliedEvent { action: action.to_owned(), what, topic: None }
+    }
 }
 
 impl Controller {
@@ -36,10 +64,15 @@ impl Controller {
         now: Now,
         random: &mut dyn RandomSource,
         audited: &AuditedCommand,
-        events: Vec<(&'static str, String)>,
+        events: Vec<(String, String)>,
         room_bytes: usize,
         decision: Decision,
     ) -> Decision {
+        // The reply is not wrapped, so the sender logs nothing either.
+        if decision.records.is_empty() && (audited.client.is_none() || !audited.events.is_empty()) {
+            return decision;
+        }
+
         let Decision { mut records, reply } = decision;
         let room_bytes = if self.image.can_record_changes() { room_bytes.min(CHANGE_BYTES_MAX) } else { 0 };
 
@@ -54,11 +87,11 @@ impl Controller {
 
         let mut bytes = change.bytes();
         for (action, what) in events {
-            bytes += change.event_bytes(action, &what);
+            bytes += change.event_bytes(&action, &what);
             if bytes > room_bytes {
                 break;
             }
-            change.events.push((action.to_owned(), what));
+            change.events.push((action, what));
         }
 
         if !change.events.is_empty() {
@@ -106,9 +139,8 @@ mod tests {
     /// Commits a change with `count` events of 1,000 bytes. Returns how many of them its entry has.
     fn commit(image: &mut MetadataImage, principal: &str, count: usize, room_bytes: usize) -> usize {
         let client = AuditedClient { principal: principal.into(), address: "10.0.0.7:5".into(), listener: "L".into() };
-        let command = Command::RemoveExpiredTokens;
-        let audited = AuditedCommand { node_id: NodeId(2), client: Some(client), detail: String::new(), command };
-        let events = vec![("CreateAcls", "x".repeat(1_000)); count];
+        let audited = AuditedCommand::new(NodeId(2), Some(client), Command::RemoveExpiredTokens);
+        let events = vec![("CreateAcls".to_owned(), "x".repeat(1_000)); count];
         let number = u8::try_from(image.recorded_changes().count()).unwrap();
         let mut random = |bytes: &mut [u8]| bytes.fill(number);
 
@@ -150,6 +182,24 @@ mod tests {
             let mut image = at_level(level);
             assert_eq!(commit(&mut image, "User:ada", count, usize::MAX), 0);
             assert_eq!(image, at_level(level));
+        }
+    }
+
+    #[test]
+    fn a_repeated_step_that_changes_nothing_has_no_event() {
+        let client = AuditedClient { principal: "User:ada".into(), address: "10.0.0.7:5".into(), listener: "L".into() };
+        let own = AuditedCommand::new(NodeId(2), None, Command::RemoveExpiredTokens);
+        let supplied = vec![SuppliedEvent::new("LogOut", "console".to_owned())];
+        let step = AuditedCommand { client: Some(client), events: supplied, ..own.clone() };
+        let controller = controller(&at_level(7));
+        let mut random = |bytes: &mut [u8]| bytes.fill(1);
+
+        for audited in [own, step] {
+            let events = vec![("LogOut".to_owned(), "console".to_owned())];
+            let nothing = Decision::nothing(Reply::RemoveExpiredTokens(Vec::new()));
+            let decision =
+                controller.record_events(Now::default(), &mut random, &audited, events, usize::MAX, nothing.clone());
+            assert_eq!(decision, nothing);
         }
     }
 

@@ -68,7 +68,7 @@ pub use alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsReply, PartitionReassignment,
 };
 pub use alter_user_scram_credentials::{AlterUserScramCredentials, AlterUserScramCredentialsReply, ScramUpsertion};
-pub use audit::AuditedCommand;
+pub use audit::{AuditedCommand, SuppliedEvent};
 pub use claim_store::ClaimStore;
 pub use commit_archive::CommitArchive;
 pub use console_sessions::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};

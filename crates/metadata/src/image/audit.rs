@@ -26,7 +26,7 @@ const STRING_BYTES_MAX: usize = i16::MAX as usize;
 /// The client that has requested a change.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AuditedClient {
-    /// As `User:name`.
+    /// As `User:name`, or for a console session in a form that also has its groups.
     pub principal: String,
     /// Its IP address and port.
     pub address: String,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use stream_client::{ClientError, Target};
 use stream_embedded::{Cluster, Operation, Pause, eventually, never, on_virtual_host, retry};
+use stream_mirror::api::{Change, ChangeRequest};
 use stream_types::ErrorCode;
 use stream_wire::Request;
 use stream_wire::add_raft_voter::AddRaftVoterRequest;
@@ -93,6 +94,22 @@ async fn delete_without_reply(cluster: &Cluster, fail: impl AsyncFnOnce(i32)) ->
     error
 }
 
+/// Kills a single node when it has written the metadata entry of `request`, and has not learned of its commit.
+async fn kill_after_write(cluster: &Cluster, request: impl Future) {
+    // The response waits for all earlier entries, so the next fsync is that of the request.
+    assert_eq!(delete(cluster, "missing").await, Some(ErrorCode::UnknownTopicOrPartition));
+
+    let pause = cluster.pause_disk(1, |operation, path, _| {
+        let path = path.to_string_lossy();
+        operation == Operation::Sync && path.contains("hanzo-metadata") && path.ends_with(".log")
+    });
+    let kill = async {
+        pause.reached().await;
+        cluster.kill(&[1]).await;
+    };
+    tokio::join!(request, kill);
+}
+
 #[test]
 fn a_change_whose_reply_is_lost_has_its_event_although_its_retry_fails() {
     on_virtual_host(async || {
@@ -150,19 +167,8 @@ fn a_killed_single_node_logs_its_change_at_the_next_start_only() {
         cluster.start_all().await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.produce("orders", 0, "first").await;
-        // The response waits for all earlier entries, so the next fsync is that of the deletion.
-        assert_eq!(delete(&cluster, "missing").await, Some(ErrorCode::UnknownTopicOrPartition));
 
-        let pause = cluster.pause_disk(1, |operation, path, _| {
-            let path = path.to_string_lossy();
-            operation == Operation::Sync && path.contains("hanzo-metadata") && path.ends_with(".log")
-        });
-        let kill = async {
-            pause.reached().await;
-            cluster.kill(&[1]).await;
-        };
-        tokio::join!(delete(&cluster, "orders"), kill);
-        drop(pause);
+        kill_after_write(&cluster, delete(&cluster, "orders")).await;
         assert_eq!(events(&cluster, "DeleteTopics"), [""; 0]);
 
         cluster.start(&[1]).await;
@@ -172,6 +178,27 @@ fn a_killed_single_node_logs_its_change_at_the_next_start_only() {
         cluster.start(&[1]).await;
         cluster.stop(&[1]).await;
         assert_eq!(events(&cluster, "DeleteTopics"), [DELETED]);
+    });
+}
+
+#[test]
+fn a_mirror_command_has_its_event_although_its_broker_is_killed() {
+    on_virtual_host(async || {
+        let cluster = Cluster::new(&[1], &[1], "");
+        cluster.start_all().await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        cluster.produce("orders", 0, "first").await;
+
+        let demote = ChangeRequest::new(Some(vec!["orders".to_owned()]), Change::Demote);
+        kill_after_write(&cluster, cluster.try_to_change_mirrors(&demote)).await;
+        assert_eq!(events(&cluster, "DemoteTopic"), [""; 0]);
+
+        cluster.start(&[1]).await;
+        eventually("the demotion is logged", async || events(&cluster, "DemoteTopic") == ["topic orders"]).await;
+        assert!(cluster.logged("action=\"DemoteTopic\"")[0].contains("User:ANONYMOUS"));
+
+        retry("the command is repeated", async || cluster.try_to_change_mirrors(&demote).await).await;
+        assert_eq!(events(&cluster, "DemoteTopic"), ["topic orders"], "it has changed nothing");
     });
 }
 

@@ -16,8 +16,9 @@ use stream_types::WallMillis;
 use stream_types::mirror::{FailureCause, MirrorState};
 
 use super::Mirrors;
-use super::security::Caller;
+use super::audit::MirrorAudit;
 use super::source::Source;
+use crate::security::audit::AuditedChange;
 
 /// A status does not wait longer for a round with a source that hangs.
 const ROUND_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -46,17 +47,20 @@ impl Mirrors {
         Ok(self.status_of(&round, &image, now))
     }
 
-    pub(crate) async fn change(&self, request: &ChangeRequest, caller: Caller<'_>) -> Result<Changed, Refusal> {
+    /// Each command that it submits is audited. A dry run and a renewal have no event.
+    pub(crate) async fn change(&self, request: &ChangeRequest, client: &AuditedChange) -> Result<Changed, Refusal> {
         self.context
             .metadata
             .catch_up()
             .await
             .map_err(|_| Refusal::retriable("this cluster has no active controller"))?;
+
+        let audit = MirrorAudit::of_request(client, &request.change);
         let changed = match &request.change {
-            Change::Start(options) => Box::pin(self.start_topics(request, options, caller)).await,
+            Change::Start(options) => Box::pin(self.start_topics(request, options, audit)).await,
             Change::Promote { timeout_ms } => {
                 self.look_for_new_topics(request).await?;
-                let mut changed = self.change_states(request, self.promotion(*timeout_ms)).await;
+                let mut changed = self.change_states(request, self.promotion(*timeout_ms), audit).await;
                 if let Ok(Changed { topics, warnings, .. }) = &mut changed
                     && request.is_dry_run
                     && !topics.is_empty()
@@ -66,21 +70,19 @@ impl Mirrors {
                 changed
             }
             Change::RenewPromotion { timeout_ms } => return self.renew(request, self.promotion(*timeout_ms)).await,
-            Change::CancelPromotion => self.change_states(request, Transition::Cancel).await,
-            Change::Force => self.change_states(request, Transition::Force).await,
-            Change::Demote => self.change_states(request, Transition::Demote).await,
-            Change::UndoDemote => self.change_states(request, Transition::UndoDemote).await,
+            Change::CancelPromotion => self.change_states(request, Transition::Cancel, audit).await,
+            Change::Force => self.change_states(request, Transition::Force, audit).await,
+            Change::Demote => self.change_states(request, Transition::Demote, audit).await,
+            Change::UndoDemote => self.change_states(request, Transition::UndoDemote, audit).await,
             Change::Skip { items, undo } => {
                 skip::check(items)?;
-                self.submit_unless_dry_run(request, AlterMirrors::Skip { items: items.clone(), is_skipped: !undo })
-                    .await
+                let command = AlterMirrors::Skip { items: items.clone(), is_skipped: !undo };
+                self.submit_unless_dry_run(request, command, audit, &items.join(",")).await
             }
             Change::ResumeGroups(groups) => {
-                self.submit_unless_dry_run(
-                    request,
-                    AlterMirrors::MarkGroups { groups: groups.clone(), have_moved: false },
-                )
-                .await
+                let command = AlterMirrors::MarkGroups { groups: groups.clone(), have_moved: false };
+                let object = format!("groups {}", groups.join(","));
+                self.submit_unless_dry_run(request, command, audit, &object).await
             }
         };
         self.needs_round.notify_one();
@@ -107,8 +109,19 @@ impl Mirrors {
         }
     }
 
-    async fn submit_unless_dry_run(&self, request: &ChangeRequest, command: AlterMirrors) -> Result<Changed, Refusal> {
-        let refused = if request.is_dry_run { Vec::new() } else { self.submit(command).await? };
+    /// `object` is what the command's audit event names.
+    async fn submit_unless_dry_run(
+        &self,
+        request: &ChangeRequest,
+        command: AlterMirrors,
+        audit: MirrorAudit<'_>,
+        object: &str,
+    ) -> Result<Changed, Refusal> {
+        if request.is_dry_run {
+            return Ok(Changed::default());
+        }
+
+        let refused = self.submit_audited(audit.client, command, vec![audit.event(object)]).await?;
         Ok(Changed { refused: refused.into_iter().collect(), ..Changed::default() })
     }
 
@@ -144,7 +157,12 @@ impl Mirrors {
     }
 
     /// Changes nothing if one of the topics is in the wrong state.
-    async fn change_states(&self, request: &ChangeRequest, transition: Transition) -> Result<Changed, Refusal> {
+    async fn change_states(
+        &self,
+        request: &ChangeRequest,
+        transition: Transition,
+        audit: MirrorAudit<'_>,
+    ) -> Result<Changed, Refusal> {
         let (image, mut changed, mut transitions) = (self.context.image(), Changed::default(), Vec::new());
         let all = || {
             image
@@ -192,10 +210,13 @@ impl Mirrors {
         } else if !request.is_dry_run {
             let is_complete = matches!(transition, Transition::Promote { .. }) && self.round.borrow().errors.is_empty();
             if transitions.is_empty() && request.topics.is_none() && (is_complete || transition == Transition::Force) {
-                self.submit(AlterMirrors::EndAll).await?;
+                self.submit_audited(audit.client, AlterMirrors::EndAll, vec![audit.event("all topics")]).await?;
             }
 
-            changed.refused.extend(self.submit_transitions(transitions).await?);
+            // The names are in the order of their transitions.
+            let events: Vec<_> = changed.topics.iter().map(|name| audit.topic_event(name, "")).collect();
+            let transitions: Vec<_> = transitions.into_iter().zip(events).collect();
+            changed.refused.extend(self.submit_audited_transitions(audit.client, transitions).await?);
             changed.topics.retain(|name| !changed.refused.contains_key(name));
         }
         Ok(changed)

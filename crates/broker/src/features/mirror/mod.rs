@@ -4,6 +4,7 @@
 //! the *mirror coordinator*: it compares the clusters (`rounds`), and serves the command line. Without mirrors, the tasks only wait
 //! for the metadata to change.
 
+mod audit;
 mod commands;
 mod fetcher;
 mod groups;
@@ -34,6 +35,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_metadata::commands::mirror::{AlterMirrors, TopicTransition};
+use stream_metadata::commands::{AuditedCommand, SuppliedEvent};
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_mirror::api::{Refusal, Status};
 use stream_mirror::rejoin::PromotedTopic;
@@ -50,13 +52,13 @@ use crate::coordinators::transactions::Transactions;
 use crate::features::registry::Schemas;
 use crate::features::retention_groups::RetentionGroups;
 use crate::features::store::StoreState;
-use crate::quorum_driver::LEADERLESS_MAX;
+use crate::quorum_driver::{LEADERLESS_MAX, Submission};
 use crate::replication::Throttle;
-use crate::security::audit::AuditTrail;
+use crate::security::audit::{AuditTrail, AuditedChange};
 use crate::security::credentials::Credentials;
 
 /// The one refusal after which a change may have happened.
-pub(crate) const UNCONFIRMED: &str = "this cluster's controller has not confirmed the change";
+const UNCONFIRMED: &str = "this cluster's controller has not confirmed the change";
 /// Bounds an entry of the metadata log. A larger topic has a command of its own.
 const PARTITIONS_PER_COMMAND: usize = 2_000;
 
@@ -146,11 +148,31 @@ impl Mirrors {
 
     /// Returns what was refused, with the reasons.
     async fn submit(&self, command: AlterMirrors) -> Result<Vec<(String, String)>, Refusal> {
-        let controller = &self.context.controller;
-        let submission = controller.commit(&Command::AlterMirrors(command), LEADERLESS_MAX).await;
+        let submission = self.context.controller.commit(&Command::AlterMirrors(command), LEADERLESS_MAX).await;
+        self.wait_for_outcome(submission).await
+    }
+
+    /// As [`Mirrors::submit`], with the command's audit events. Without a client, the broker acts by itself.
+    async fn submit_audited(
+        &self,
+        client: Option<&AuditedChange>,
+        command: AlterMirrors,
+        events: Vec<SuppliedEvent>,
+    ) -> Result<Vec<(String, String)>, Refusal> {
+        let command = Command::AlterMirrors(command);
+        let submission = if let Some(client) = client {
+            client.commit_step(&self.context, command, events).await
+        } else {
+            let audited = AuditedCommand { events, ..AuditedCommand::new(self.context.node_id(), None, command) };
+            Box::pin(self.services.audit.commit(&self.context, audited, LEADERLESS_MAX)).await
+        };
+        self.wait_for_outcome(submission).await
+    }
+
+    async fn wait_for_outcome(&self, submission: Submission) -> Result<Vec<(String, String)>, Refusal> {
         let has_lost_reply = submission.has_lost_reply;
 
-        match controller.wait_until_applied(submission).await {
+        match self.services.audit.wait_until_logged(&self.context, submission).await {
             Ok(Reply::AlterMirrors(Ok(refused))) if refused.is_empty() => Ok(refused),
             // After a lost reply, the retry may be refused because the first attempt has made the change.
             Ok(Reply::AlterMirrors(reply)) if !has_lost_reply => reply.map_err(|error| error.message.into()),
@@ -160,13 +182,32 @@ impl Mirrors {
 
     async fn submit_transitions(&self, transitions: Vec<TopicTransition>) -> Result<Vec<(String, String)>, Refusal> {
         let (image, mut refused) = (self.context.image(), Vec::new());
-        for some in
-            commands_of(transitions, |it| image.topics().by_id(it.topic_id).map_or(0, |topic| topic.partition_count()))
-        {
+        for some in commands_of(transitions, |it| partitions_of(&image, it)) {
             refused.extend(self.submit(AlterMirrors::Transitions(some)).await?);
         }
         Ok(refused)
     }
+
+    /// Each transition is committed with its audit event.
+    async fn submit_audited_transitions(
+        &self,
+        client: Option<&AuditedChange>,
+        transitions: Vec<(TopicTransition, SuppliedEvent)>,
+    ) -> Result<Vec<(String, String)>, Refusal> {
+        let image = self.context.image();
+        let commands = commands_of(transitions, |(it, _)| partitions_of(&image, it));
+
+        let mut refused = Vec::new();
+        for some in commands {
+            let (transitions, events): (Vec<TopicTransition>, Vec<SuppliedEvent>) = some.into_iter().unzip();
+            refused.extend(self.submit_audited(client, AlterMirrors::Transitions(transitions), events).await?);
+        }
+        Ok(refused)
+    }
+}
+
+fn partitions_of(image: &MetadataImage, transition: &TopicTransition) -> usize {
+    image.topics().by_id(transition.topic_id).map_or(0, |topic| topic.partition_count())
 }
 
 /// Divides topics among commands.

@@ -19,6 +19,7 @@ use stream_types::mirror::{GroupScope, MirrorState};
 use stream_types::{ErrorCode, Monotonic, WallMillis};
 use tokio::time::{sleep, timeout};
 
+use super::audit::MirrorAudit;
 use super::late_records::{self, LateRecords};
 use super::security::SecurityRead;
 use super::source::{Configs, Source, unreadable};
@@ -134,7 +135,7 @@ impl Mirrors {
         survey.group_errors.splice(..0, read.acl_error);
         round.skipped.extend(read.unread);
         let (copy, differing) = security::compare(&self.context.image(), &read.found, skips);
-        round.skipped.extend(self.copy_security(copy).await?);
+        round.skipped.extend(self.copy_security(None, copy, Vec::new()).await?);
         Ok(differing)
     }
 
@@ -159,7 +160,7 @@ impl Mirrors {
     ) -> Result<(), Interruption> {
         let (image, mut transitions) = (&survey.image, Vec::new());
         let defaults = config::defaults(image, &self.context.static_config);
-        let mut changes = BTreeMap::new();
+        let audit = MirrorAudit::of_round("CopyMirrorSettings");
         for topic in topics {
             let Some((own, values)) = image.topic(&topic.name).zip(configs.remove(&topic.name)) else { continue };
             let values = values.map_err(|error| survey.topic_errors.insert(topic.name.clone(), error));
@@ -167,26 +168,17 @@ impl Mirrors {
                 values.map(|values| config::compare(image, &defaults, &topic.name, values).changes).unwrap_or_default();
             if !configs.is_empty() || topic.partitions.len() > own.partition_count() {
                 let keys: Vec<_> = configs.iter().map(|(key, _)| key.as_str()).collect();
-                changes.insert(
-                    topic.name.clone(),
-                    format!("partitions={} keys={}", topic.partitions.len(), keys.join(",")),
-                );
+                let detail = format!(" partitions={} keys={}", topic.partitions.len(), keys.join(","));
                 let transition = Transition::Follow { partition_count: topic.partitions.len(), configs };
-                transitions.push(TopicTransition {
-                    topic_id: own.id,
-                    epoch: image.mirror(own.id).map(|it| it.epoch),
-                    transition,
-                });
+                let epoch = image.mirror(own.id).map(|it| it.epoch);
+                let event = audit.topic_event(&topic.name, &detail);
+                transitions.push((TopicTransition { topic_id: own.id, epoch, transition }, event));
             }
         }
-        for (name, reason) in self.submit_transitions(transitions).await? {
-            changes.remove(&name);
+        for (name, reason) in self.submit_audited_transitions(audit.client, transitions).await? {
             survey
                 .topic_errors
                 .insert(name.clone(), format!("the source's settings of {name} are refused here: {reason}"));
-        }
-        for (name, what) in changes {
-            self.services.audit.changed_by_broker("CopyMirrorSettings", format_args!("topic {name} {what}"));
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use stream_client::{AclFilter, ResourceType};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{AclBinding, CLUSTER, CLUSTER_NAME, NewAcl};
+use stream_metadata::commands::SuppliedEvent;
 use stream_metadata::commands::mirror::{AlterMirrors, SecurityCopy};
 use stream_mirror::api::Refusal;
 use stream_mirror::security::{Quotas, SourceSecurity};
@@ -17,6 +18,7 @@ use stream_wire::ApiKey;
 
 use super::Mirrors;
 use super::source::{Source, unreadable};
+use crate::security::audit::AuditedChange;
 
 /// DescribeConfigs marks a group's own values with this.
 const DYNAMIC_GROUP_CONFIG: i8 = 8;
@@ -97,21 +99,18 @@ impl Mirrors {
         }
     }
 
-    /// Returns what was refused, with the reasons.
-    pub(super) async fn copy_security(&self, copy: SecurityCopy) -> Result<Vec<String>, Refusal> {
+    /// Returns what was refused, with the reasons. The command has an audit event of its own, besides `events`.
+    pub(super) async fn copy_security(
+        &self,
+        client: Option<&AuditedChange>,
+        copy: SecurityCopy,
+        events: Vec<SuppliedEvent>,
+    ) -> Result<Vec<String>, Refusal> {
         if copy == SecurityCopy::default() {
             return Ok(Vec::new());
         }
-        let (added, removed) = (copy.new_acls.len(), copy.removed_acls.len());
-        let (quotas, groups) = (copy.quotas.len(), copy.group_configs.len());
-        let refused = self.submit(AlterMirrors::CopySecurity(copy)).await?;
-        if refused.len() < added + removed + quotas + groups {
-            let what = format!(
-                "acls_added={added} acls_removed={removed} quotas={quotas} refused={} groups={groups}",
-                refused.len()
-            );
-            self.services.audit.changed_by_broker("CopyMirrorSecurity", what);
-        }
+
+        let refused = self.submit_audited(client, AlterMirrors::CopySecurity(copy), events).await?;
         Ok(refused.into_iter().map(|(what, reason)| format!("{what} ({reason})")).collect())
     }
 }

@@ -21,8 +21,9 @@ use stream_types::mirror::{FailureCause, GroupScope, MirrorState};
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition, Uuid};
 use tokio::time::timeout;
 
+use super::audit::MirrorAudit;
 use super::plan::{Planner, TopicPlan};
-use super::security::{Caller, SecurityRead};
+use super::security::SecurityRead;
 use super::source::{Source, unreadable};
 use super::{Mirrors, commands_of};
 
@@ -35,12 +36,12 @@ impl Mirrors {
         &self,
         request: &ChangeRequest,
         options: &StartOptions,
-        caller: Caller<'_>,
+        audit: MirrorAudit<'_>,
     ) -> Result<Changed, Refusal> {
         let (image, is_all) = (self.context.image(), request.topics.is_none());
         check_options(request, options)?;
         let (source, skips) = (Source::connect_to_any(&self.context).await?, Skips::of(&image, &options.skip));
-        let mut security = self.read_security(&source, &skips, is_all, Some(caller)).await;
+        let mut security = self.read_security(&source, &skips, is_all, audit.caller()).await;
         security.acl_error.take().map_or(Ok(()), Err)?;
         let (peer, is_source_restored) = self.read_peer(&source, &image, options.rejoin).await?;
         let removed =
@@ -82,25 +83,24 @@ impl Mirrors {
             history: peer.as_ref().and_then(|peer| peer.history),
             ..automatic(&source, plans)
         };
-        changed.refused.extend(self.submit_start(start).await?);
+        changed.refused.extend(self.submit_start(start, audit, &changed.plan.removed).await?);
         changed.plan.topics.retain(|topic| !changed.refused.contains_key(&topic.name));
         changed.topics = changed.plan.topics.iter().map(|topic| topic.name.clone()).collect();
 
         // The rounds copy the rest. They would hold back the ACLs of the cluster, which were just checked against the caller.
         copy.new_acls.retain(|acl| acl.resource_type == CLUSTER);
         let mut copy = SecurityCopy { new_acls: copy.new_acls, ..SecurityCopy::default() };
+        let mut events = Vec::new();
         if options.rejoin {
             let handover = security::rejoin(&self.context.image(), &security.found, &removed);
-            let kept =
-                handover.kept.iter().map(|name| format!("revocations: {name} keeps ACLs here that the source lacks"));
-            changed.plan.not_copied.extend(kept);
-            changed.plan.removed.extend(handover.removed);
+            add_to_plan(&handover, &mut changed.plan);
+            events = audit.removal_events(&handover.removed);
             copy = SecurityCopy { new_acls: copy.new_acls, ..handover.copy };
         }
         if !request.is_dry_run {
             // In one entry with the removals: a repeated command applies them again until the epoch is recorded.
             copy.source_epoch = peer.filter(|_| is_all).map_or(0, |peer| peer.epoch);
-            self.copy_security(copy).await?;
+            self.copy_security(audit.client, copy, events).await?;
             // The next round repeats what fails here.
             let _ = self.complete_rejoins().await;
         }
@@ -232,11 +232,8 @@ impl Mirrors {
             }
         }
         if !plans.is_empty() {
-            let others = self.submit_start(automatic(source, plans)).await?;
+            let others = self.submit_start(automatic(source, plans), MirrorAudit::of_round("StartMirror"), &[]).await?;
             refused.extend(others.into_iter().map(|(name, reason)| (name, reason.into())));
-        }
-        for topic in topics.iter().filter(|topic| self.context.image().is_mirror(&topic.name)) {
-            self.services.audit.changed_by_broker("StartMirror", format_args!("topic {}", topic.name));
         }
         for (name, Refusal { message, .. }) in &mut refused {
             *message = format!("the source's topic {name} is not mirrored, nor excluded by --except: {message}");
@@ -244,17 +241,33 @@ impl Mirrors {
         Ok(refused)
     }
 
-    async fn submit_start(&self, mut start: StartMirrors) -> Result<Vec<(String, String)>, Refusal> {
-        let (mut commands, mut refused) =
-            (commands_of(std::mem::take(&mut start.topics), |new| new.partitions.len()), Vec::new());
+    /// `removed` is what the plan says that the start removes.
+    async fn submit_start(
+        &self,
+        mut start: StartMirrors,
+        audit: MirrorAudit<'_>,
+        removed: &[String],
+    ) -> Result<Vec<(String, String)>, Refusal> {
+        let mut events = audit.first_start_events(&start, removed);
+
         // `--all` comes last, or a round would start the remaining topics without the command's flags.
-        let last = commands.pop().unwrap_or_default();
-        for topics in commands {
-            refused.extend(
-                self.submit(AlterMirrors::Start(StartMirrors { topics, all_except: None, ..start.clone() })).await?,
-            );
+        let mut parts = commands_of(std::mem::take(&mut start.topics), |new| new.partitions.len());
+        let last = parts.pop().unwrap_or_default();
+        let mut starts: Vec<StartMirrors> =
+            parts.into_iter().map(|topics| StartMirrors { topics, all_except: None, ..start.clone() }).collect();
+        starts.push(StartMirrors { topics: last, ..start });
+
+        let mut refused = Vec::new();
+        for start in starts {
+            if start.validate_only {
+                refused.extend(self.submit(AlterMirrors::Start(start)).await?);
+                continue;
+            }
+
+            events.extend(audit.start_events(&start));
+            let events = std::mem::take(&mut events);
+            refused.extend(self.submit_audited(audit.client, AlterMirrors::Start(start), events).await?);
         }
-        refused.extend(self.submit(AlterMirrors::Start(StartMirrors { topics: last, ..start })).await?);
         Ok(refused)
     }
 
@@ -449,6 +462,13 @@ fn removed_topics(
         }
     }
     topics
+}
+
+/// Reports the ACLs, quotas and group configuration that a rejoin keeps and removes.
+fn add_to_plan(handover: &security::Handover, plan: &mut Plan) {
+    let kept = handover.kept.iter().map(|name| format!("revocations: {name} keeps ACLs here that the source lacks"));
+    plan.not_copied.extend(kept);
+    plan.removed.extend_from_slice(&handover.removed);
 }
 
 /// What `--from` leaves out, and the groups that have not read it.

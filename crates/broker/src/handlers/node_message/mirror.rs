@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, VerifyRequest};
+use stream_mirror::api::{ChangeRequest, Changed, Refusal, VerifyRequest};
 use stream_mirror::peer::PeerRequest;
 use stream_rpc::{from_json, to_json};
 use stream_security::acl::{Operation, ResourceType};
@@ -12,7 +12,6 @@ use stream_wire::node_message::MessageKind;
 
 use super::{Pending, Request, Session, response};
 use crate::broker::Broker;
-use crate::features::mirror::UNCONFIRMED;
 use crate::security::audit::AccessKind;
 use crate::security::audit::AuditedChange;
 
@@ -67,77 +66,7 @@ async fn describe_role(broker: &Broker, session: &Session, mut request: PeerRequ
 }
 
 async fn change(broker: Arc<Broker>, audited: AuditedChange, request: ChangeRequest) -> Result<Changed, Refusal> {
-    let session = audited.session();
-    let work = broker.mirrors.change(&request, (&session.principal, session.peer.ip()));
-    let Some((action, flag)) = audit_action(&request) else { return work.await };
-
-    let attempt = audited.attempt(action, format_args!("{}{flag}", audit_object(&request)));
-    let result = work.await;
-
-    match (&result, &request.change) {
-        (Ok(_), Change::Skip { .. } | Change::ResumeGroups(_)) => attempt.succeeded(),
-        (Ok(changed), _) => {
-            audit_topics(&broker, &audited, &request, changed, (action, flag));
-            attempt.dismiss();
-        }
-        (Err(refusal), _) if refusal.message == UNCONFIRMED => drop(attempt),
-        (Err(_), _) => attempt.dismiss(),
-    }
-    result
-}
-
-/// The action of a request's events, and the flag at their end. A dry run and a renewal have no event.
-fn audit_action(request: &ChangeRequest) -> Option<(&'static str, &'static str)> {
-    if request.is_dry_run {
-        return None;
-    }
-
-    Some(match &request.change {
-        Change::Start(options) if options.copy_again => ("StartMirror", " copy_again=true"),
-        Change::Start(options) => ("StartMirror", if options.rejoin { " rejoin=true" } else { "" }),
-        Change::Promote { .. } => ("PromoteMirror", ""),
-        Change::CancelPromotion => ("PromoteMirror", " cancelled=true"),
-        Change::Force => ("PromoteMirror", " force=true"),
-        Change::Demote => ("DemoteTopic", ""),
-        Change::UndoDemote => ("DemoteTopic", " undo=true"),
-        Change::Skip { undo, .. } => ("SkipInMirror", if *undo { " undo=true" } else { " undo=false" }),
-        Change::ResumeGroups(_) => ("ResumeMirror", ""),
-        Change::RenewPromotion { .. } => return None,
-    })
-}
-
-/// What the request names.
-fn audit_object(request: &ChangeRequest) -> String {
-    match (&request.change, &request.topics) {
-        (Change::Skip { items, .. }, _) => items.join(","),
-        (Change::ResumeGroups(groups), _) => format!("groups {}", groups.join(",")),
-        (_, Some(topics)) => format!("topics {}", topics.join(",")),
-        (_, None) => "all topics".to_owned(),
-    }
-}
-
-/// One event for each thing that a start, a promotion or a demotion has changed.
-fn audit_topics(
-    broker: &Broker,
-    audited: &AuditedChange,
-    request: &ChangeRequest,
-    changed: &Changed,
-    (action, flag): (&'static str, &str),
-) {
-    for topic in &changed.topics {
-        audited.changed(action, format_args!("topic {topic}{flag}"));
-    }
-    for removed in &changed.plan.removed {
-        audited.changed(action, format_args!("removed {removed}{flag}"));
-    }
-
-    let Change::Start(options) = &request.change else { return };
-    if !options.skip.is_empty() {
-        audited.changed("SkipInMirror", format_args!("{} undo=false", options.skip.join(",")));
-    }
-    if request.topics.is_none() && broker.image().mirror_source().all_except.is_some() {
-        audited.changed(action, format_args!("all topics of cluster {}", changed.plan.source_cluster_id));
-    }
+    broker.mirrors.change(&request, &audited).await
 }
 
 async fn verify(broker: &Broker, session: &Session, request: VerifyRequest) -> Result<Bytes, ErrorCode> {

@@ -4,9 +4,10 @@ use std::collections::{HashMap, HashSet};
 
 use stream_codec::stored::metadata::DelegationTokenRecord;
 use stream_metadata::acl::AclBinding;
+use stream_metadata::commands::mirror::{AlterMirrors, SecurityCopy};
 use stream_metadata::commands::{
     AlterConfigsReply, AlterUserScramCredentials, ApiError, ConfigChange, ConfigOperation, CreateTopics,
-    CreateTopicsReply, ElectionType, FeatureUpdate, NewTopic, QuotaChange, RestoreTopic,
+    CreateTopicsReply, ElectionType, FeatureUpdate, NewTopic, QuotaChange, RestoreTopic, SuppliedEvent,
 };
 use stream_metadata::config_def;
 use stream_metadata::image::QuotaEntity;
@@ -83,12 +84,15 @@ pub(super) fn of(command: &Command, reply: &Reply) -> (&'static str, Vec<String>
         (Command::UpdateFeatures(asked), Reply::UpdateFeatures(Ok(()))) if !asked.validate_only => {
             ("UpdateFeatures", asked.updates.iter().map(new_level).collect())
         }
+        (Command::AlterMirrors(AlterMirrors::CopySecurity(copy)), Reply::AlterMirrors(Ok(refused))) => {
+            ("CopyMirrorSecurity", copied_security(copy, refused.len()))
+        }
         _ => ("", Vec::new()),
     }
 }
 
 /// The actions and texts of what a broker has changed by itself.
-pub(super) fn by_broker(reply: &Reply) -> Vec<(&'static str, String)> {
+pub(super) fn by_broker(command: &Command, reply: &Reply) -> Vec<(&'static str, String)> {
     match reply {
         Reply::DeclareAcls(declared) => {
             let added = declared.added.iter().map(|acl| ("CreateAcls", stream_config::acl_text(acl)));
@@ -102,8 +106,39 @@ pub(super) fn by_broker(reply: &Reply) -> Vec<(&'static str, String)> {
             let removed = "removed the stored credentials that equal its declared password";
             granted(&reply.users).map(|user| ("AlterUserScramCredentials", format!("user {user}: {removed}"))).collect()
         }
+        _ => with_action(of(command, reply)),
+    }
+}
+
+/// Pairs each text with the action.
+pub(super) fn with_action((action, texts): (&'static str, Vec<String>)) -> Vec<(&'static str, String)> {
+    texts.into_iter().map(|what| (action, what)).collect()
+}
+
+/// Those of a command's supplied events that its reply confirms.
+pub(super) fn confirmed<'a>(events: &'a [SuppliedEvent], reply: &Reply) -> Vec<&'a SuppliedEvent> {
+    match reply {
+        Reply::AlterMirrors(Ok(refused)) => {
+            let refused: HashSet<&str> = refused.iter().map(|(name, _)| name.as_str()).collect();
+            events.iter().filter(|event| event.topic.as_deref().is_none_or(|topic| !refused.contains(topic))).collect()
+        }
+        Reply::AlterConsoleSession(Ok(()))
+        | Reply::ClaimStore(())
+        | Reply::CommitManifest(Ok(()))
+        | Reply::ReportReplica(Ok(_)) => events.iter().collect(),
         _ => Vec::new(),
     }
+}
+
+/// One text, or none if everything was refused.
+pub(super) fn copied_security(copy: &SecurityCopy, refused: usize) -> Vec<String> {
+    let (added, removed) = (copy.new_acls.len(), copy.removed_acls.len());
+    let (quotas, groups) = (copy.quotas.len(), copy.group_configs.len());
+    if refused >= added + removed + quotas + groups {
+        return Vec::new();
+    }
+
+    vec![format!("acls_added={added} acls_removed={removed} quotas={quotas} refused={refused} groups={groups}")]
 }
 
 fn created(asked: &CreateTopics, reply: &CreateTopicsReply) -> Vec<String> {
@@ -275,6 +310,20 @@ mod tests {
         let (action, texts) = of(&Command::IncrementalAlterConfigs(asked), &Reply::IncrementalAlterConfigs(reply));
         assert_eq!(action, "IncrementalAlterConfigs");
         assert_eq!(texts, ["broker 1 log.retention.ms=5 ssl.key.password=(hidden) nobody.knows=(hidden)"]);
+    }
+
+    #[test]
+    fn a_supplied_event_does_not_count_if_its_topic_or_its_command_is_refused() {
+        let event = |topic: Option<&str>| SuppliedEvent {
+            topic: topic.map(str::to_owned),
+            ..SuppliedEvent::new("StartMirror", String::new())
+        };
+        let events = [event(Some("a")), event(Some("b")), event(None)];
+
+        let partly = Reply::AlterMirrors(Ok(vec![("b".to_owned(), "no".to_owned())]));
+        assert_eq!(confirmed(&events, &partly), [&events[0], &events[2]]);
+        let refused = Reply::AlterMirrors(Err(ApiError::new(ErrorCode::InvalidRequest, "no")));
+        assert!(confirmed(&events, &refused).is_empty());
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl Event {
     }
 
     /// A change that the client of `session` has made.
-    pub(super) fn changed(session: &Session, action: &'static str, what: impl Display) -> Event {
+    pub(super) fn changed(session: &Session, action: &str, what: impl Display) -> Event {
         Event::of(session, What::Changed { action: action.to_owned(), what: what.to_string() })
     }
 
@@ -260,7 +260,7 @@ impl What {
 
 /// Only a user without a name does not parse.
 pub(super) fn principal_of(client: &AuditedClient) -> Principal {
-    Principal::parse(&client.principal).unwrap_or_else(|| Principal::user(""))
+    Principal::decode(&client.principal).unwrap_or_else(|| Principal::user(""))
 }
 
 /// Doing it twice changes nothing.

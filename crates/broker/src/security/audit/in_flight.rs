@@ -38,8 +38,8 @@ pub(super) struct InFlight {
     next_attempt: u64,
 }
 
-/// Kafka's name of a request, and a text for each thing that it changes.
-pub(super) type Description = (&'static str, Vec<String>);
+/// The action and the text of an event for each thing that a step changes.
+pub(super) type Description = Vec<(String, String)>;
 
 /// What an attempt would change. It is described only when needed, because a request can have 200,000 entries.
 struct Announcement {
@@ -167,8 +167,7 @@ pub(crate) fn request_bytes(request: &impl Serialize) -> usize {
 
 impl Announcement {
     fn events(&self) -> impl Iterator<Item = Event> {
-        let (action, texts) = (self.describe)();
-        texts.into_iter().map(move |what| Event::changed(&self.session, action, what))
+        (self.describe)().into_iter().map(move |(action, what)| Event::changed(&self.session, &action, what))
     }
 }
 
@@ -258,7 +257,7 @@ impl AuditedChange {
         let mut what = what.to_string();
         shorten(&mut what);
         what.shrink_to_fit();
-        self.attempt_all(move || (action, vec![what.clone()]))
+        self.attempt_all(move || vec![(action.to_owned(), what.clone())])
     }
 
     /// Announces a step that changes any number of things together.
@@ -272,7 +271,7 @@ impl AuditedChange {
     }
 
     /// Logs a result that has another text than its attempt. Call it before the attempt is dismissed.
-    pub(crate) fn changed(&self, action: &'static str, what: impl fmt::Display) {
+    pub(crate) fn changed(&self, action: &str, what: impl fmt::Display) {
         self.trail.change(Event::changed(&self.session, action, what));
     }
 }
@@ -292,18 +291,18 @@ impl Attempt<'_> {
         self.dismiss();
     }
 
-    /// Ends an attempt whose outcome is known only for the `confirmed` texts, which the caller has logged.
-    pub(super) fn end_partly(self, confirmed: Vec<String>) {
-        let (action, texts) = (self.announcement.describe)();
+    /// Ends an attempt whose outcome is known only for the `confirmed` events, which the caller has logged.
+    pub(super) fn end_partly(self, confirmed: Description) {
+        let announced = (self.announcement.describe)();
         let is_open = self.trail.in_flight.lock().attempts.remove(&self.id).is_some();
         // A result can have another text than its announcement.
-        if !is_open || confirmed.len() >= texts.len() {
+        if !is_open || confirmed.len() >= announced.len() {
             return;
         }
 
-        let confirmed: HashSet<String> = confirmed.into_iter().collect();
-        for what in texts.into_iter().filter(|what| !confirmed.contains(what)) {
-            self.trail.change(Event::changed(&self.announcement.session, action, what).with_unknown_outcome());
+        let confirmed: HashSet<(String, String)> = confirmed.into_iter().collect();
+        for (action, what) in announced.into_iter().filter(|event| !confirmed.contains(event)) {
+            self.trail.change(Event::changed(&self.announcement.session, &action, what).with_unknown_outcome());
         }
     }
 

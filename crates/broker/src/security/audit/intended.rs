@@ -2,12 +2,14 @@
 //! as its reply, the text is that of `changes`.
 
 use stream_metadata::acl::AclFilter;
+use stream_metadata::commands::mirror::AlterMirrors;
 use stream_metadata::commands::{ElectLeaders, NewTopic, RestoreTopic, TopicSelector};
 use stream_metadata::{Command, MetadataImage};
 use stream_security::acl::{Operation, PatternType, Permission, ResourceType};
 
 use super::changes::{
-    acl_text, configs, election, new_level, partition_count, push_change, push_value, quotas, reassignment, scram_users,
+    acl_text, configs, copied_security, election, new_level, partition_count, push_change, push_value, quotas,
+    reassignment, scram_users,
 };
 
 /// Kafka's name of the request, and a text for each entry; none if the command only validates.
@@ -63,6 +65,7 @@ pub(super) fn of(command: &Command, image: &MetadataImage) -> (&'static str, Vec
         Command::UpdateFeatures(request) if !request.validate_only => {
             ("UpdateFeatures", request.updates.iter().map(new_level).collect())
         }
+        Command::AlterMirrors(AlterMirrors::CopySecurity(copy)) => ("CopyMirrorSecurity", copied_security(copy, 0)),
         _ => ("", Vec::new()),
     }
 }

@@ -231,11 +231,6 @@ impl AuditTrail {
         self.changed_at_once(session, LOG_IN, how);
     }
 
-    /// The broker itself changed something, because its configuration says so.
-    pub(crate) fn changed_by_broker(&self, action: &'static str, what: impl fmt::Display) {
-        self.change(Event::changed_by(None, action, what.to_string()));
-    }
-
     /// What the scrape shows.
     pub(crate) fn count(&self) -> AuditCount {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
