@@ -122,9 +122,11 @@ def test_a_login_is_audited_with_all_its_groups(site):
 
     def recorded() -> list:
         events = map(json.loads, site.run("consume trail --from-beginning -e").stdout.splitlines())
-        return [event["groups"] for event in events if event.get("principal") == "User:audited"]
+        return [event for event in events if event.get("principal") == "User:audited"]
 
-    assert wait_for(recorded, SECONDS, "the login is in the topic")[0] == groups
+    login = wait_for(recorded, SECONDS, "the login is in the topic")[0]
+    assert login["groups"] == groups
+    assert "id" in login, "it was committed with the session"
 
 
 def test_the_registry_takes_an_access_token_and_no_refresh_token(site):

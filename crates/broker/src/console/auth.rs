@@ -24,6 +24,7 @@ use crate::clock;
 use crate::http::access::{self, HttpAccess};
 use crate::monitoring::reports::Viewer;
 use crate::net::{ListenerTls, Session};
+use crate::security::audit::LOG_IN;
 use crate::security::authorization::NOT_LOADED;
 use crate::security::credentials::strongest_stored;
 
@@ -243,21 +244,22 @@ impl ConsoleAuthenticator {
             };
             (cookie, token.id(), stored)
         };
-        self.broker.audit.logged_in(session, audit_text);
+
         let (cookie, id, stored) = new_session();
-        if self.sessions.create_shared(id, stored).await {
+        if self.sessions.create_shared(id, stored, session, audit_text).await {
             return cookie;
         }
+
+        self.broker.audit.changed_at_once(session, LOG_IN, audit_text);
         let (cookie, id, stored) = new_session();
         self.sessions.create_local(id, stored);
         cookie
     }
 
     async fn end_session(&self, caller: Caller, id: String) -> bool {
-        if let Some(principal) = self.sessions.get(&id).and_then(|(stored, _)| Principal::decode(&stored.principal)) {
-            self.broker.audit.changed_at_once(&self.access.session_of(caller.peer, principal), "LogOut", "console");
-        }
-        self.sessions.end(id).await
+        let principal = self.sessions.get(&id).and_then(|(stored, _)| Principal::decode(&stored.principal));
+        let user = principal.map(|principal| self.access.session_of(caller.peer, principal));
+        self.sessions.end(id, user).await
     }
 }
 

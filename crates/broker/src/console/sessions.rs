@@ -13,14 +13,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_metadata::commands::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
+use stream_metadata::commands::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession, SuppliedEvent};
 use stream_metadata::{Command, Reply};
 use stream_types::Monotonic;
 use stream_types::panics::isolated;
 use tokio::time::timeout;
 
 use crate::broker::Broker;
+use crate::net::Session;
 use crate::quorum_driver::LEADERLESS_MAX;
+use crate::security::audit::LOG_IN;
 
 /// A session expires when it has not been used for this long.
 pub(super) const IDLE_MAX_MS: i64 = 2 * 60 * 60 * 1000;
@@ -32,6 +34,9 @@ const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(2);
 const COMMIT_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Between attempts to record a logout.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// The action and the text of a logout's audit event.
+const LOG_OUT: &str = "LogOut";
+const LOG_OUT_TEXT: &str = "console";
 
 /// Which brokers accept a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,7 +110,7 @@ impl SessionStore {
         let (store, id) = (Arc::clone(self), id.to_owned());
         tokio::spawn(isolated(async move {
             // After a failure, the next request tries again.
-            store.commit(AlterConsoleSession::Renew { id: id.clone(), idle_expiry }).await;
+            store.commit(AlterConsoleSession::Renew { id: id.clone(), idle_expiry }, None).await;
             let mut renewing = store.renewing.lock();
             if renewing.get(&id) == Some(&idle_expiry) {
                 renewing.remove(&id);
@@ -114,8 +119,16 @@ impl SessionStore {
     }
 
     /// Whether the session was stored for every broker. If not, it may still be committed later, so its id must not be used.
-    pub(super) async fn create_shared(&self, id: String, session: ConsoleSession) -> bool {
-        self.commit(AlterConsoleSession::Create { id, session }).await
+    /// The audit event of `user`'s login is committed with it.
+    pub(super) async fn create_shared(
+        &self,
+        id: String,
+        session: ConsoleSession,
+        user: &Session,
+        audit_text: &str,
+    ) -> bool {
+        let event = SuppliedEvent::new(LOG_IN, audit_text.to_owned());
+        self.commit(AlterConsoleSession::Create { id, session }, Some((user, event))).await
     }
 
     pub(super) fn create_local(&self, id: String, session: ConsoleSession) {
@@ -128,15 +141,22 @@ impl SessionStore {
     }
 
     /// Ends a session on this broker at once. Returns whether it has ended on all; if not, this broker keeps trying.
-    pub(super) async fn end(self: &Arc<Self>, id: String) -> bool {
-        if self.local.lock().remove(&id).is_some() || self.shared(&id).is_none() {
+    /// The logout is audited as `user`'s. An expired session has none.
+    pub(super) async fn end(self: &Arc<Self>, id: String, user: Option<Session>) -> bool {
+        let is_local = self.local.lock().remove(&id).is_some();
+        if is_local && let Some(user) = &user {
+            self.broker.audit.changed_at_once(user, LOG_OUT, LOG_OUT_TEXT);
+        }
+        if is_local || self.shared(&id).is_none() {
             return true;
         }
+
         self.ending.lock().insert(id.clone());
         let (store, (report, first_attempt)) = (Arc::clone(self), tokio::sync::oneshot::channel());
         // Spawned, so that a browser that disconnects does not cancel the logout.
         tokio::spawn(isolated(async move {
-            let end = || store.commit(AlterConsoleSession::End { id: id.clone() });
+            let audit = user.as_ref().map(|user| (user, SuppliedEvent::new(LOG_OUT, LOG_OUT_TEXT.to_owned())));
+            let end = || store.commit(AlterConsoleSession::End { id: id.clone() }, audit.clone());
             let mut has_ended = end().await;
             let _ = report.send(has_ended);
             while !has_ended {
@@ -162,9 +182,15 @@ impl SessionStore {
         Some(ConsoleSession { idle_expiry: session.idle_expiry.max(renewed), ..session })
     }
 
-    async fn commit(&self, change: AlterConsoleSession) -> bool {
-        let controller = &self.broker.controller;
-        let submitted = controller.submit_within(Command::AlterConsoleSession(change), LEADERLESS_MAX);
+    /// `audit` is the user and the event of a change that is audited.
+    async fn commit(&self, change: AlterConsoleSession, audit: Option<(&Session, SuppliedEvent)>) -> bool {
+        let (broker, command) = (&self.broker, Command::AlterConsoleSession(change));
+        let submitted = Box::pin(async move {
+            match audit {
+                Some((user, event)) => broker.audit.submit_as_user(&broker.context, user, command, event).await,
+                None => broker.controller.submit_within(command, LEADERLESS_MAX).await,
+            }
+        });
         matches!(timeout(COMMIT_WAIT_MAX, submitted).await, Ok(Ok(Reply::AlterConsoleSession(Ok(())))))
     }
 }

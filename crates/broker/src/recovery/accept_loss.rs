@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use stream_client::{AcceptLoss, LossReport, LostOffsets};
 use stream_log::{Log, LogError, TransactionFate};
-use stream_metadata::commands::ReplicaReport;
+use stream_metadata::commands::{ReplicaReport, SuppliedEvent};
 use stream_metadata::image::grows_with_cluster;
 use stream_replication::{Absent, Phase, Search, Verdict};
 use stream_types::panics::Scope;
@@ -26,6 +26,8 @@ use crate::storage::partitions::{LogDirs, Partition};
 
 /// A log that is busy for so many passes is left to a retry of the command.
 const PASSES_MAX: usize = 100;
+/// The action of the audit events.
+pub(super) const ACCEPT_LOSS: &str = "AcceptLoss";
 
 impl Broker {
     /// Lets a leader's log start behind a hole at its beginning, as Kafka does, if that hole is `absent`.
@@ -111,19 +113,22 @@ impl Broker {
         request: &AcceptLoss,
     ) -> LossReport {
         let attempt =
-            (!request.dry_run).then(|| change.attempt("AcceptLoss", format_args!("partition {}", partition.id)));
+            (!request.dry_run).then(|| change.attempt(ACCEPT_LOSS, format_args!("partition {}", partition.id)));
 
         let mut report = LossReport { is_leader: decides(partition), ..LossReport::default() };
-        if let Err(error) = self.accept(partition, request.clone(), &mut report).await {
+        if let Err(error) = self.accept(change, partition, request.clone(), &mut report).await {
             report.refusal = Some(error.to_string());
         }
         // One kind of loss at a time: a damaged local log may have to be accepted while the store is down.
         if report.is_leader && report.refusal.is_none() && report.holes.is_empty() && report.obstacles.is_empty() {
-            Box::pin(tiered_loss::accept(self, partition, request.dry_run, &mut report)).await;
+            Box::pin(tiered_loss::accept(self, change, partition, request, &mut report)).await;
         }
 
-        if let Some(what) = audit_text(request, &report) {
-            change.changed("AcceptLoss", what);
+        // The return to an earlier manifest was committed with this event.
+        if report.earlier_manifest.is_none()
+            && let Some(what) = audit_text(request, &report)
+        {
+            change.changed(ACCEPT_LOSS, what);
         }
         if let Some(attempt) = attempt {
             attempt.dismiss();
@@ -133,6 +138,7 @@ impl Broker {
 
     async fn accept(
         self: &Arc<Self>,
+        change: &AuditedChange,
         partition: &Arc<Partition>,
         request: AcceptLoss,
         report: &mut LossReport,
@@ -161,7 +167,7 @@ impl Broker {
         };
 
         let is_forced = request.force && !request.dry_run;
-        if is_forced && let Err(refusal) = self.record_loss(partition, search.uncertain_replicas()).await {
+        if is_forced && let Err(refusal) = self.record_loss(change, partition, search.uncertain_replicas()).await {
             report.refusal = Some(format!("{refusal}; retry"));
             return Ok(());
         }
@@ -200,11 +206,23 @@ impl Broker {
     }
 
     /// Has the controller record that these replicas may have records which are about to be given up.
-    async fn record_loss(&self, partition: &Partition, replicas: BTreeSet<NodeId>) -> Result<(), String> {
+    async fn record_loss(
+        &self,
+        change: &AuditedChange,
+        partition: &Partition,
+        replicas: BTreeSet<NodeId>,
+    ) -> Result<(), String> {
         let hole = partition.reader().and_then(|reader| reader.missing_offsets());
         let Some(hole) = hole.filter(|_| !replicas.is_empty()) else { return Ok(()) };
+
+        // It has an event of its own, because those replicas truncate their logs even if this broker gets no further.
+        let ids: Vec<String> = replicas.iter().map(NodeId::to_string).collect();
+        let what = format!("partition {} from={} replicas={} force=true", partition.id, hole.start, ids.join(","));
+        let events = vec![SuppliedEvent::new(ACCEPT_LOSS, what)];
+
         let report = ReplicaReport::AcceptsLoss { offset: hole.start, replicas: replicas.into_iter().collect() };
-        report_replica::send(self, partition, partition.leader_epoch(), report).await
+        let command = report_replica::command(self, partition, partition.leader_epoch(), report);
+        report_replica::outcome(change.submit_step(&self.context, command, events).await)
     }
 
     /// For a follower whose leader lacks its committed records from `offset` on.
@@ -230,7 +248,7 @@ impl Broker {
 }
 
 /// What the request has given up. The command goes to every replica, so a follower counts only with a loss of its own.
-fn audit_text(request: &AcceptLoss, report: &LossReport) -> Option<String> {
+pub(super) fn audit_text(request: &AcceptLoss, report: &LossReport) -> Option<String> {
     let lost = report.beginnings.iter().chain(&report.holes);
     let ranges: Vec<String> = lost.map(|lost| format!("{}-{}", lost.first, lost.last)).collect();
     if request.dry_run || report.refusal.is_some() || (ranges.is_empty() && !report.is_leader) {

@@ -6,7 +6,7 @@ use stream_log::LogError;
 use stream_metadata::commands::{ReplicaReport, ReportReplica};
 use stream_metadata::{Command, PartitionImage, Reply};
 use stream_types::recovery::AcceptedLoss;
-use stream_types::{LeaderEpoch, Offset};
+use stream_types::{ErrorCode, LeaderEpoch, Offset};
 
 use crate::broker::Broker;
 use crate::replication::log_ranges;
@@ -19,10 +19,23 @@ pub(super) async fn send(
     leader_epoch: LeaderEpoch,
     report: ReplicaReport,
 ) -> Result<(), String> {
+    outcome(broker.controller.submit(command(broker, partition, leader_epoch, report)).await)
+}
+
+pub(super) fn command(
+    broker: &Broker,
+    partition: &Partition,
+    leader_epoch: LeaderEpoch,
+    report: ReplicaReport,
+) -> Command {
     let (broker_id, broker_epoch) = (broker.node_id(), broker.broker_epoch());
     let (topic_id, index) = (partition.topic_id, partition.id.partition);
-    let command = ReportReplica { broker_id, broker_epoch, topic_id, index, leader_epoch, report };
-    match broker.controller.submit(Command::ReportReplica(command)).await {
+    Command::ReportReplica(ReportReplica { broker_id, broker_epoch, topic_id, index, leader_epoch, report })
+}
+
+/// The error is for the operator.
+pub(super) fn outcome(submitted: Result<Reply, ErrorCode>) -> Result<(), String> {
+    match submitted {
         Ok(Reply::ReportReplica(Ok(_))) => Ok(()),
         Ok(Reply::ReportReplica(Err(refusal))) => Err(format!("the controller has refused: {refusal}")),
         Ok(_) => Err("the controller has sent an unexpected response".to_owned()),

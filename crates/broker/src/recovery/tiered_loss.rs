@@ -7,18 +7,22 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 
-use stream_client::{LossReport, LostOffsets};
+use stream_client::{AcceptLoss, LossReport, LostOffsets};
 use stream_codec::batch::{Batch, BatchHeader};
+use stream_metadata::commands::{CommitManifest, SuppliedEvent};
+use stream_metadata::{Command, Reply};
 use stream_mirror::placeholder;
 use stream_store::backup::{Catalog, read_manifest};
 use stream_store::read::Source;
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError, Task};
 use stream_store_logic::tier::{Gap, Manifest};
-use stream_types::{LeaderEpoch, ManifestId, Offset, TopicPartition};
+use stream_types::{LeaderEpoch, ManifestId, Offset, TieredRange, TopicPartition};
 
+use super::accept_loss::{ACCEPT_LOSS, audit_text};
 use crate::broker::Broker;
 use crate::features::store::backup::read_image;
+use crate::security::audit::AuditedChange;
 use crate::storage::partitions::Partition;
 
 /// What to do about a segment with these offsets that is missing.
@@ -32,17 +36,23 @@ pub(crate) fn segment_remedy(TopicPartition { topic, partition }: &TopicPartitio
 }
 
 /// For the partition's leader.
-pub(super) async fn accept(broker: &Broker, partition: &Partition, dry_run: bool, report: &mut LossReport) {
+pub(super) async fn accept(
+    broker: &Broker,
+    change: &AuditedChange,
+    partition: &Partition,
+    request: &AcceptLoss,
+    report: &mut LossReport,
+) {
     let source = broker.store.remote_reads.source(&broker.image(), partition);
     let Some((store, (_, source))) = broker.store.client.as_ref().zip(source) else { return };
-    let loss = TieredLoss { broker, partition, store, manifests: Manifests::new(store.clone()), source };
+    let loss = TieredLoss { broker, change, partition, store, manifests: Manifests::new(store.clone()), source };
 
     let checked = match loss.manifests.get(loss.source.key, loss.source.range).await {
         Ok(manifest) => loss.report_missing_segments(&manifest, report).await,
         Err(damage) if damage.is_damage() => {
             report.notes.push(format!("{damage}, and cannot be rebuilt; put it back if you can"));
             report.refusal =
-                Box::pin(loss.return_to_earlier(dry_run, report)).await.err().map(|error| error.to_string());
+                Box::pin(loss.return_to_earlier(request, report)).await.err().map(|error| error.to_string());
             Ok(())
         }
         Err(error) => Err(error),
@@ -62,6 +72,7 @@ pub(super) async fn accept(broker: &Broker, partition: &Partition, dry_run: bool
 
 struct TieredLoss<'a> {
     broker: &'a Broker,
+    change: &'a AuditedChange,
     partition: &'a Partition,
     store: &'a Store,
     manifests: Manifests,
@@ -83,7 +94,7 @@ impl TieredLoss<'_> {
         Ok(())
     }
 
-    async fn return_to_earlier(&self, dry_run: bool, report: &mut LossReport) -> Result<(), StoreError> {
+    async fn return_to_earlier(&self, request: &AcceptLoss, report: &mut LossReport) -> Result<(), StoreError> {
         let Source { key, range, log, .. } = &self.source;
         let leader_epoch = self.partition.leader_epoch();
         // An empty volume, or another cluster's bucket, lacks everything and proves nothing.
@@ -106,7 +117,7 @@ impl TieredLoss<'_> {
         report.notes.push(format!("the partition returns to {name}, which has the records below offset {kept_end}"));
         report.earlier_manifest = Some(name);
         report.holes.extend((!gap.is_empty()).then(|| lost(&gap)));
-        if dry_run {
+        if request.dry_run {
             return Ok(());
         }
 
@@ -116,13 +127,26 @@ impl TieredLoss<'_> {
             self.store.put(&name, object).await?;
         }
 
-        // The controller refuses it if the leader or the committed manifest has changed meanwhile.
-        self.broker.store.commit_manifest(*key, manifest.range()).await.map_err(other)?;
+        let event = audit_text(request, report).map(|what| SuppliedEvent::new(ACCEPT_LOSS, what));
+        self.commit(manifest.range(), Vec::from_iter(event)).await?;
         // The reader that met the lost manifest may never retry.
         self.store.succeeded(Task::Read, &self.source.name);
         tracing::warn!(partition = %self.partition.id,
             "the operator has accepted the loss of a tiered manifest; its segments below offset {kept_end} are kept");
         Ok(())
+    }
+
+    /// The controller refuses the manifest if the leader or the committed one has changed meanwhile.
+    async fn commit(&self, range: TieredRange, events: Vec<SuppliedEvent>) -> Result<(), StoreError> {
+        let (broker_id, key) = (self.broker.node_id(), self.source.key);
+        let command = CommitManifest { broker_id, topic_id: key.topic_id, partition: key.partition, range };
+
+        match self.change.submit_step(&self.broker.context, Command::CommitManifest(command), events).await {
+            Ok(Reply::CommitManifest(Ok(()))) => Ok(()),
+            Ok(Reply::CommitManifest(Err(refusal))) => Err(other(format!("the controller has refused: {refusal}"))),
+            Ok(_) => Err(other("the controller has sent an unexpected response")),
+            Err(error) => Err(other(format!("the controller has not answered: {error}"))),
+        }
     }
 
     /// The newest manifest before the lost one that the metadata in a backup names.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use stream_metadata::Command;
-use stream_metadata::commands::ClaimStore;
+use stream_metadata::commands::{ClaimStore, SuppliedEvent};
 use stream_metadata::config_def::StaticConfig;
 use stream_store::backup::{Catalog, read_manifest};
 use stream_store::{Store, StoreError, backoff};
@@ -135,15 +135,18 @@ impl StoreState {
 
             let attempt = change.attempt("TakeOverStore", format_args!("store {}", store.url()));
             let generation = store.begin_takeover(claims::owner(&image)).await.map_err(|error| error.to_string())?;
-            // The store has changed, even if a later step fails.
-            change.changed("TakeOverStore", format_args!("store {} generation={generation}", store.url()));
-            attempt.dismiss();
 
-            self.context
-                .controller
-                .submit(Command::ClaimStore(ClaimStore::TakeOver { generation }))
-                .await
-                .map_err(no_controller)?;
+            let what = format!("store {} generation={generation}", store.url());
+            let events = vec![SuppliedEvent::new("TakeOverStore", what.clone())];
+            let command = Command::ClaimStore(ClaimStore::TakeOver { generation });
+            let submitted = change.submit_step(&self.context, command, events).await;
+            if submitted.is_err() {
+                // The store has changed, even if the controller never records it.
+                change.changed("TakeOverStore", what);
+            }
+            attempt.dismiss();
+            submitted.map_err(no_controller)?;
+
             store.renew_claim().await.map_err(|error| error.to_string())?;
             tracing::info!("this cluster has taken over the object store {}, in generation {generation}", store.url());
         }

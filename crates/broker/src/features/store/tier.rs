@@ -36,7 +36,7 @@ pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
 
 impl StoreState {
     /// Sends a manifest of a partition that this broker leads to the controller.
-    pub(crate) async fn commit_manifest(&self, key: PartitionKey, range: TieredRange) -> Result<(), CommitError> {
+    async fn commit_manifest(&self, key: PartitionKey, range: TieredRange) -> Result<(), CommitError> {
         let PartitionKey { topic_id, partition } = key;
         let command = CommitManifest { broker_id: self.context.node_id(), topic_id, partition, range };
         match self.context.controller.submit(Command::CommitManifest(command)).await {

@@ -46,6 +46,20 @@ impl AuditedChange {
         Box::pin(self.commit_audited(context, audited)).await
     }
 
+    /// As [`AuditedChange::commit_step`], but returns when this broker has applied the step.
+    ///
+    /// # Errors
+    /// As [`crate::quorum_driver::ControllerHandle::submit`].
+    pub(crate) async fn submit_step(
+        &self,
+        context: &Context,
+        command: Command,
+        events: Vec<SuppliedEvent>,
+    ) -> Result<Reply, ErrorCode> {
+        let submission = self.commit_step(context, command, events).await;
+        self.trail.wait_until_logged(context, submission).await
+    }
+
     fn audited(&self, context: &Context, command: Command) -> AuditedCommand {
         AuditedCommand::new(context.node_id(), Some(client_of(self.session())), command)
     }
@@ -91,6 +105,25 @@ impl AuditTrail {
     pub(crate) async fn submit_as_broker(&self, context: &Context, command: Command) -> Result<Reply, ErrorCode> {
         let audited = AuditedCommand::new(context.node_id(), None, command);
         let submission = self.commit(context, audited, REQUEST_TIMEOUT).await;
+        self.wait_until_logged(context, submission).await
+    }
+
+    /// Submits a console user's login or logout with its event.
+    ///
+    /// # Errors
+    /// As [`crate::quorum_driver::ControllerHandle::submit`].
+    pub(crate) async fn submit_as_user(
+        &self,
+        context: &Context,
+        session: &Session,
+        command: Command,
+        event: SuppliedEvent,
+    ) -> Result<Reply, ErrorCode> {
+        // With the groups, which the event of a login lists.
+        let client = AuditedClient { principal: session.principal.encode(), ..client_of(session) };
+        let audited = AuditedCommand::new(context.node_id(), Some(client), command);
+
+        let submission = self.commit(context, AuditedCommand { events: vec![event], ..audited }, LEADERLESS_MAX).await;
         self.wait_until_logged(context, submission).await
     }
 

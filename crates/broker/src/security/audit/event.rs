@@ -14,8 +14,8 @@ use crate::net::Session;
 
 /// Longest text of an event that comes from a client (characters).
 const TEXT_CHARS_MAX: usize = 1024;
-/// The action of a console login.
-pub(super) const LOG_IN: &str = "LogIn";
+/// The action of a console login. Its event lists the groups that the session keeps until it ends.
+pub(crate) const LOG_IN: &str = "LogIn";
 
 /// Who did what, from where.
 #[derive(Clone, PartialEq, Debug)]

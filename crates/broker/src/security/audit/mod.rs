@@ -37,7 +37,7 @@ use crate::clock::Clock;
 use crate::context::Context;
 use crate::net::Session;
 use access::{Access, AccessAudit};
-use event::{Event, LOG_IN, What};
+use event::{Event, What};
 use fair_queue::FairQueue;
 use in_flight::InFlight;
 use recorded::{Delivery, DeliveryState};
@@ -50,6 +50,7 @@ pub(crate) use append::AuditBatch;
 pub(crate) use append::append_forwarded;
 pub(crate) use changes::acl_text;
 pub(crate) use command::describe_change;
+pub(crate) use event::LOG_IN;
 pub(crate) use in_flight::{Attempt, AuditedChange, ChangeError, request_bytes};
 pub(crate) use refusals::{Refused, Why};
 pub(crate) use writer::start;
@@ -224,11 +225,6 @@ impl AuditTrail {
     /// [`AuditTrail::run`].
     pub(crate) fn changed_at_once(&self, session: &Session, action: &'static str, what: impl fmt::Display) {
         self.change(Event::changed(session, action, what));
-    }
-
-    /// A user logged in to the console. The event lists the groups that the session keeps until it ends.
-    pub(crate) fn logged_in(&self, session: &Session, how: &str) {
-        self.changed_at_once(session, LOG_IN, how);
     }
 
     /// What the scrape shows.
