@@ -126,6 +126,11 @@ impl Cluster {
         self.restore_and_start(scratch, true, None).await;
     }
 
+    /// The same with `--force --no-rollback`.
+    pub async fn start_from_store_without_rollback(&self, scratch: &Scratch) {
+        self.restore_with(scratch, RestoreOptions { force: true, rollback: RollbackPolicy::Declined, ..RESTORE }).await;
+    }
+
     /// The same with `--if-empty`, which fails for any damage.
     pub async fn start_from_store_if_empty(&self, scratch: &Scratch) {
         self.restore_with(scratch, RestoreOptions { if_empty: true, ..RESTORE }).await;

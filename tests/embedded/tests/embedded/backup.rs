@@ -154,7 +154,8 @@ fn a_tiered_transaction_stays_committed_without_its_marker() {
         })
         .await;
         cluster.kill(&[1]).await;
-        cluster.start_from_store_at_once(&scratch).await;
+        // By default, a segment with transactions from after the backup is left out.
+        cluster.start_from_store_without_rollback(&scratch).await;
         assert_eq!(values(&cluster, "orders").await, at(&[(0, "committed")]));
         let fetched = cluster.fetch_from(1, &fetch_request("orders", 0, 1)).await.records.and_then(|it| it.to_bytes());
         let marker = Marker::of(&Batch::parse(&fetched.expect("a batch follows")).expect("it is whole"));
