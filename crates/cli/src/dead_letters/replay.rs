@@ -21,7 +21,7 @@ Examples:
   hanzo-stream dead-letters replay --topic llm_usage --reason /tokens
   hanzo-stream dead-letters replay --topic llm_usage --again --yes
       includes dead letters that were replayed before
-  hanzo-stream dead-letters replay --topic llm_usage --trust User:billing-aggregator
+  hanzo-stream dead-letters replay --topic llm_usage --trust User:aggregator
       includes those of a consumer that may only read llm_usage";
 
 /// Arguments of `dead-letters replay`.
