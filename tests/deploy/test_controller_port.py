@@ -1,8 +1,10 @@
 """A PLAINTEXT controller listener on every interface, beside client listeners that need a login. The test is on another host."""
 
 import json
+import os
 import shutil
 import struct
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -68,6 +70,18 @@ def controller(network: PodNetwork, pod: int = 0) -> Connection:
     return Connection(f"{network.address(pod)}:9094")
 
 
+def connect_within_pod(network: PodNetwork, address: str) -> Connection:
+    """From the first pod's own host. Only one thread enters its namespace, in which the socket then stays."""
+
+    def connect() -> Connection:
+        with open(f"/run/netns/{network.hosts.host(1)}", "rb") as namespace:
+            os.setns(namespace, os.CLONE_NEWNET)
+        return Connection(address)
+
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(connect).result()
+
+
 def delete_orders(connection: Connection) -> int:
     return connection.ask("DeleteTopics", 4, topic_names=["orders"], timeout_ms=30_000).responses[0].error_code
 
@@ -93,8 +107,8 @@ def test_the_standard_with_sasl_serves_its_own_host_and_grows_to_three(network):
 
     check_is_closed_to_other_hosts(network)
     for host in ("127.0.0.1", network.address(0)):
-        described = network.pods[0].exec("kafka-metadata-quorum.sh", "--bootstrap-controller", f"{host}:9094", "describe", "--status")
-        assert "LeaderId" in described.stdout, described
+        with connect_within_pod(network, f"{host}:9094") as connection:
+            assert connection.ask("DescribeQuorum", 0, topics=QUORUM).error_code == 0
     assert open_ports(network) == set()
 
     # As in a rollout, the old pod restarts only when the new ones are ready.
