@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_admin::time::format_moment;
-use stream_broker::offline::{TRANSACTIONS_TOPIC, ambiguity, contents, shortfall};
+use stream_broker::offline::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, ambiguity, contents, shortfall};
 use stream_client::clock;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
@@ -332,7 +332,12 @@ impl PartitionPlan {
         } else {
             image.mirror_partition(self.id.topic_id, self.id.index).copied_end
         };
-        LogScan::new(horizon, &self.name.topic, copied_end.unwrap_or(Offset::ZERO), self.has_history)
+        let mut scan = LogScan::new(horizon, &self.name.topic, copied_end.unwrap_or(Offset::ZERO), self.has_history);
+
+        if self.name.topic == OFFSETS_TOPIC {
+            image.archived_topics().for_each(|(topic, settings)| scan.keep_archive_group(topic, settings.group));
+        }
+        scan
     }
 
     fn scanned(&self) -> verdict::Log<'_> {

@@ -24,6 +24,8 @@ pub(super) struct LateCommits {
     pub(super) offsets: BTreeSet<Offset>,
     pub(super) groups: BTreeSet<String>,
     pub(super) last_time: Option<WallMillis>,
+    /// The group of each archived topic. Its output is in the object store, which has lost nothing.
+    pub(super) archive_groups: BTreeMap<String, String>,
     /// The last commits that stay.
     committed: BTreeMap<Position, i64>,
     /// The share partitions with a snapshot that stays.
@@ -44,7 +46,8 @@ impl LateCommits {
 
             // A commit that goes back skips nothing.
             let advances = self.committed.get(&position).map_or(has_history, |before| commit > *before);
-            if is_late && advances {
+            let is_archived = self.archive_groups.get(&position.1.topic) == Some(&position.0);
+            if is_late && advances && !is_archived {
                 self.drop_record(batch, offset, position.0);
             } else {
                 self.committed.insert(position, commit);

@@ -78,6 +78,11 @@ impl LogScan {
         }
     }
 
+    /// Keeps every commit of this group, which shows how far the topic is archived.
+    pub(in super::super) fn keep_archive_group(&mut self, topic: &str, group: String) {
+        self.late_commits.archive_groups.insert(topic.to_owned(), group);
+    }
+
     /// Continues after the tiered records, with the transactions that are open there.
     pub(in super::super) fn skip_tiered(&mut self, state: &LogState) {
         if state.offset < self.next {
