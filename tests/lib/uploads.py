@@ -8,6 +8,8 @@ from lib.broker import wait_for
 from lib.old_topic import BATCH_BYTES, BATCH_RECORDS, MIB
 
 SLOW_DOWN = (503, "SlowDown")
+# Not 503, after which the broker would send fewer at a time.
+REFUSAL = (500, "InternalError")
 SEAL = b"hanzo-stream restore has ended this chain.\n"
 HEARTBEAT = "backup/manifests/0/1/heartbeat.json.gz"
 
@@ -26,7 +28,7 @@ class Uploads:
             return None
         self.name, _, number = request.path[request.path.index("backup/data/") :].rpartition("-")
         self.attempts.append(int(number))
-        return SLOW_DOWN if self.is_refused(int(number)) else None
+        return REFUSAL if self.is_refused(int(number)) else None
 
     def key(self, number: int) -> str:
         return f"{self.name}-{number}"
