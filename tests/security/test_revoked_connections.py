@@ -36,9 +36,10 @@ def log_in(production):
         yield log_in
 
 
-def set_password(cluster, name: str, secret: str, **options) -> None:
+def set_password(cluster, name: str, secret: str, **options) -> str:
     done = cluster.run("users", "create", name, "--password-file", "-", stdin=secret, **options)
     assert done.returncode == 0, done.stderr
+    return done.stdout
 
 
 def is_served(connection: Connection) -> bool:
@@ -63,7 +64,7 @@ def test_every_session_ends_with_its_password(production, log_in, change):
     registry = production.rest(user)
 
     with production.connect(user=user) as plain, production.connect(user="alice") as other:
-        set_password(production, user, password(user))
+        assert "already had this password" in set_password(production, user, password(user))
         assert all(map(is_served, [*connections, plain]))
         assert log_in(token)
         assert visitor.request(f"{console}/topics").status == 200
@@ -72,7 +73,7 @@ def test_every_session_ends_with_its_password(production, log_in, change):
         if change == "deleted":
             production.command("users", "delete", user)
         else:
-            set_password(production, user, NEW_PASSWORD)
+            assert "has a new password" in set_password(production, user, NEW_PASSWORD)
         assert not any(map(is_served, [*connections, plain]))
         assert registry.ask("GET", "/subjects")[0] == 401
         assert is_served(other)

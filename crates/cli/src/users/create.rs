@@ -69,6 +69,16 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
         credentials.push((mechanism, &password, iterations.ok_or_else(|| CliError::usage("--iterations is 0"))?));
     }
 
+    // After a leak, the operator must not take the old password for a new one. Not every broker can compare them.
+    let has_credentials = credentials.iter().all(|(mechanism, _, iterations)| {
+        existing.and_then(|user| stored_iterations(user, *mechanism)) == Some(iterations.get())
+    });
+    let is_unchanged = has_credentials
+        && match client.differing_credentials(&[(name.clone(), password.clone())]).await {
+            Ok(Some(differing)) => !differing.iter().any(|(_, mechanism)| mechanisms.contains(mechanism)),
+            Ok(None) | Err(_) => false,
+        };
+
     client.set_scram_credentials(name, &credentials).await.tried(|| format!("creating user '{name}'"))?;
     if is_declared {
         warn_of_declared_password(name);
@@ -79,7 +89,12 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
         let iterations = credentials.iter().map(|(_, _, iterations)| iterations.get()).min();
         return print_json(&json!({"name": name, "created": !existed, "mechanisms": names, "iterations": iterations}));
     }
-    let done = if existed { "has a new password" } else { "created" };
+
+    let done = match (existed, is_unchanged) {
+        (false, _) => "created",
+        (true, false) => "has a new password",
+        (true, true) => "already had this password",
+    };
     print(&format!("{name} {done}: {}\n", names.join(", ")))
 }
 
