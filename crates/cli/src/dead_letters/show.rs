@@ -130,8 +130,9 @@ fn as_text(letter: &Letter, topic: &str, chars_max: usize) -> String {
     line("reason", text(&format!("{path}{}", letter.error)));
     if let Some((offset, count)) = letter.topic_offset.zip(letter.delivery_count) {
         line("source", format!("offset {offset}, delivery count {count}"));
-    } else if !letter.is_from_consumer {
-        line("sender", text(&format!("{}, client {}", letter.user, letter.client_id)));
+    } else if !letter.is_from_consumer && !letter.user.is_empty() {
+        let caveat = if matches!(letter.writer, LetterWriter::Client(_)) { " (as the writer claims)" } else { "" };
+        line("sender", text(&format!("{}, client {}", letter.user, letter.client_id)) + caveat);
     }
     // Unless the broker wrote the letter, the lines above are only claims.
     if letter.writer != LetterWriter::Broker {
