@@ -27,7 +27,7 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan) {
         let text = if plan.rolled_back.is_empty() {
             "nothing".to_owned()
         } else {
-            format!("what is not whole in the backups, from {} on:", format_moment(horizon.certain().0))
+            format!("commits since {} that only some backups have:", format_moment(horizon.certain().0))
         };
         print_fact("rolled back", &text);
     }
