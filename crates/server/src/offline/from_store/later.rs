@@ -39,7 +39,7 @@ pub(super) async fn add(
     let tiered_at = listing.iter().map(|object| object.modified.0).max().unwrap_or(0).min(chosen_at.0);
     let is_current =
         plan.backups.iter().all(|(_, time)| i128::from(tiered_at - time.0) <= usual_lag.as_millis() as i128);
-    let keeps_cut = is_current && plan.has_transactions();
+    let keeps_cut = is_current && plan.has_transactions() && plan.policy != RollbackPolicy::Declined;
 
     let mut directories = BTreeMap::<String, BTreeSet<String>>::new();
     for object in listing {
