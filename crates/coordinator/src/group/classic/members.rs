@@ -201,15 +201,21 @@ impl<Token> ClassicGroup<Token> {
             return None;
         }
         let mut topics = BTreeSet::new();
-        if self.members.is_empty() {
-            return Some(topics);
-        }
-        let protocol = self.protocol_name.as_ref()?;
-        for member in self.members.values() {
-            let metadata = member.metadata(protocol)?.clone();
-            topics.extend(ConsumerProtocolSubscription::topics_of_member(metadata).ok()?.iter().map(Str::detached));
+        for member_id in self.members.keys() {
+            topics.extend(self.topics_of(member_id)?.iter().map(Str::detached));
         }
         Some(topics)
+    }
+
+    /// A consumer's topics in the group's protocol. `None` if it is no consumer, or its subscription cannot be read.
+    pub(super) fn topics_of(&self, member_id: &str) -> Option<BTreeSet<Str>> {
+        if !self.uses_consumer_protocol() {
+            return None;
+        }
+
+        let metadata = self.members.get(member_id)?.metadata(self.protocol_name.as_deref()?)?;
+        let topics = ConsumerProtocolSubscription::topics_of_member(metadata.clone()).ok()?;
+        Some(topics.into_iter().collect())
     }
 
     /// The record that keeps generation, protocol, members and assignments.

@@ -1,5 +1,5 @@
 //! A static member that restarted (KIP-345): it comes without a member id and takes its old place under a new one. In a
-//! stable group nobody else notices, unless the group's protocol changes.
+//! stable group nobody else notices, unless the group's protocol or the member's topics change.
 
 use stream_codec::Str;
 use stream_types::ErrorCode;
@@ -19,10 +19,15 @@ impl<Token> ClassicGroup<Token> {
         token: Token,
     ) {
         let earlier_leader = self.leader.clone();
+        let earlier_topics = self.topics_of(earlier_id);
         self.replace_static_member(context, earlier_id, &member_id, join);
         self.renew_session(context, &member_id);
-        let fits = self.metadata_record().size() <= context.record_bytes_max;
-        if self.state == GroupState::Stable && self.select_protocol() == self.protocol_name && fits {
+
+        // Only the topics are compared: user data and owned partitions differ after every restart.
+        let keeps_assignment = self.state == GroupState::Stable
+            && self.select_protocol() == self.protocol_name
+            && self.topics_of(&member_id) == earlier_topics;
+        if keeps_assignment && self.metadata_record().size() <= context.record_bytes_max {
             self.read_subscriptions();
             context.step.records.push(self.metadata_record());
             let mut reply = self.joined_reply(&member_id);

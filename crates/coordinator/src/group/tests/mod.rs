@@ -74,6 +74,11 @@ fn static_members_come_back() {
 }
 
 #[test]
+fn a_static_member_with_other_topics_rebalances() {
+    check("static_topics");
+}
+
+#[test]
 fn the_leader_assigns() {
     check("sync");
 }
