@@ -45,11 +45,21 @@ impl<Token> ClassicGroup<Token> {
         if sync.generation_id != self.generation {
             return Some(ErrorCode::IllegalGeneration);
         }
+
+        // The member may have joined a consumer group, which told it its own protocol and has become this group since.
+        // INCONSISTENT_GROUP_PROTOCOL would be fatal to it.
+        let is_rebalancing = self.state == GroupState::PreparingRebalance;
+        let member = &self.members[&sync.member_id];
+        let may_rejoin =
+            is_rebalancing && sync.protocol_name.as_deref().is_some_and(|name| member.metadata(name).is_some());
+
         let differs = |sent: &Option<Str>, ours: &Option<Str>| sent.is_some() && ours.is_some() && sent != ours;
-        if differs(&sync.protocol_type, &self.protocol_type) || differs(&sync.protocol_name, &self.protocol_name) {
+        if differs(&sync.protocol_type, &self.protocol_type)
+            || (differs(&sync.protocol_name, &self.protocol_name) && !may_rejoin)
+        {
             return Some(ErrorCode::InconsistentGroupProtocol);
         }
-        (self.state == GroupState::PreparingRebalance).then_some(ErrorCode::RebalanceInProgress)
+        is_rebalancing.then_some(ErrorCode::RebalanceInProgress)
     }
 
     fn sync(&mut self, context: &mut Context<'_, Token>, sync: &SyncGroup, token: Token) {

@@ -188,12 +188,15 @@ impl Transition<'_> {
     fn classic_sync(&mut self, sync: &SyncGroup) -> Result<SyncReply, ErrorCode> {
         let (group, member_id) = (self.group(), &sync.member_id);
         let classic = group.find_classic_member(member_id, sync.group_instance_id.as_ref(), sync.generation_id)?;
-        let protocol = &classic.protocols[0];
-        if sync.protocol_type.as_ref().is_some_and(|sent| *sent != CONSUMER_PROTOCOL_TYPE)
-            || sync.protocol_name.as_ref().is_some_and(|sent| *sent != protocol.name)
-        {
+        if sync.protocol_type.as_ref().is_some_and(|sent| *sent != CONSUMER_PROTOCOL_TYPE) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
+
+        // The group may have changed its type since the member joined, so any of the member's protocols can be the one that it was told.
+        let name = sync.protocol_name.as_ref().unwrap_or(&classic.protocols[0].name);
+        let protocol = classic.protocols.iter().find(|protocol| protocol.name == *name);
+        let protocol = protocol.ok_or(ErrorCode::InconsistentGroupProtocol)?;
+
         let assignment = group.assignment(member_id);
         // A member that must revoke needs its assignment first.
         if assignment.epoch < group.epoch() && assignment.revoking.is_empty() {

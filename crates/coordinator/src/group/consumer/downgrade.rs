@@ -24,6 +24,12 @@ impl<Token> Groups<Token> {
             })
         });
         let Some(group) = converted else { return };
+
+        // Each member was told its own first protocol. One that still has to sync with another than the selected one must join again.
+        let has_selected =
+            |member: &classic::Member<Token>| group.protocol_name.as_ref() == Some(&member.protocols[0].name);
+        let is_settled = is_settled && group.members.values().all(has_selected);
+
         self.insert_classic_group(group);
         self.with_group(group_id, now, step, |group, context| {
             // The record has no room for "a rebalance is due". It gets the next generation instead, which no member has, so that

@@ -147,7 +147,7 @@ struct Member {
 #[derive(Clone, PartialEq, Debug)]
 struct ClassicMember {
     session_timeout_ms: i32,
-    /// In order of preference, distinct and not empty.
+    /// Distinct and not empty. In order of preference, but a conversion puts the classic group's protocol first.
     protocols: Vec<JoinProtocol>,
 }
 

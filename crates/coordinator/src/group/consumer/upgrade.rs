@@ -109,7 +109,11 @@ fn convert_member<Token>(
     if subscription.topics.iter().chain(&subscription.rack_id).any(|text| text.len() > record::TEXT_BYTES_MAX) {
         return Err(MALFORMED);
     }
-    let protocols = member.protocols.iter().map(|one| (&one.name, &one.metadata));
+
+    // The member was told the protocol that the classic group has selected, and its SyncGroup may still be on its way.
+    let mut protocols: Vec<_> = member.protocols.iter().map(|one| (&one.name, &one.metadata)).collect();
+    protocols.sort_by_key(|(name, _)| name.as_str() != protocol);
+
     Ok(ConvertedMember {
         id: member.id.clone(),
         member: Member {
@@ -117,7 +121,7 @@ fn convert_member<Token>(
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
-            classic: ClassicMember::new(member.session_timeout_ms, protocols),
+            classic: ClassicMember::new(member.session_timeout_ms, protocols.into_iter()),
             ..Member::subscribed_to(&subscription)
         },
         assigned: with_topic_ids(metadata, &assignment.assigned_partitions),

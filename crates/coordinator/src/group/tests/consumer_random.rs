@@ -23,6 +23,8 @@ const TOPICS: [&str; 3] = ["t", "u", "v"];
 #[derive(Default)]
 struct Client {
     is_classic: bool,
+    /// Of the classic protocol: whether it lists the two assignors in the other order.
+    prefers_sticky: bool,
     instance_id: Option<Str>,
     member_id: Str,
     epoch: i32,
@@ -41,6 +43,7 @@ struct World {
     clients: Vec<Client>,
     has_faults: bool,
     compacts: bool,
+    mixes_assignors: bool,
 }
 
 impl World {
@@ -50,7 +53,14 @@ impl World {
             state.topics = TOPICS.into_iter().map(Str::from).zip([4, 3, 1]).collect();
             state.settings.assignment_interval = Duration::from_secs(seed % 2);
         });
-        World { bench, random: Random::new(seed), clients: Vec::new(), has_faults: true, compacts: true }
+        World {
+            bench,
+            random: Random::new(seed),
+            clients: Vec::new(),
+            has_faults: true,
+            compacts: true,
+            mixes_assignors: false,
+        }
     }
 
     fn below(&mut self, bound: usize) -> usize {
@@ -118,6 +128,8 @@ impl World {
     fn join(client: &mut Client) -> GroupCommand {
         client.owned.clear();
         let subscription = ConsumerProtocolSubscription { topics: TOPICS.map(Str::from).into(), ..Default::default() };
+        let metadata = encode_versioned(&subscription, 1).unwrap();
+        let assignors = if client.prefers_sticky { ["sticky", "range"] } else { ["range", "sticky"] };
         GroupCommand::Join(JoinGroup {
             group_id: "g".into(),
             member_id: client.member_id.clone(),
@@ -125,10 +137,7 @@ impl World {
             session_timeout_ms: 45_000,
             rebalance_timeout_ms: 30_000,
             protocol_type: "consumer".into(),
-            protocols: vec![JoinProtocol {
-                name: "range".into(),
-                metadata: encode_versioned(&subscription, 1).unwrap(),
-            }],
+            protocols: assignors.map(|name| JoinProtocol { name: name.into(), metadata: metadata.clone() }).into(),
             requires_known_member_id: true,
             supports_skipping_assignment: true,
             ..JoinGroup::default()
@@ -173,8 +182,9 @@ impl World {
                     generation_id: join.generation_id,
                     member_id: join.member_id,
                     group_instance_id: client.instance_id.clone(),
+                    protocol_type: join.protocol_type,
+                    protocol_name: join.protocol_name,
                     assignments: round_robin(&all, &join.members),
-                    ..SyncGroup::default()
                 }));
             }
             other => {
@@ -183,6 +193,7 @@ impl World {
                         client.member_id = join.member_id
                     }
                     GroupReply::Join(join) if join.error == ErrorCode::UnknownMemberId => client.member_id = Str::EMPTY,
+                    GroupReply::Sync(sync) => assert_ne!(sync.error, ErrorCode::InconsistentGroupProtocol),
                     _ => {}
                 }
                 client.next = Some(World::join(client));
@@ -198,6 +209,7 @@ impl World {
     fn start_client(&mut self, instance_id: Option<Str>) {
         let mut client = Client { is_classic: self.below(2) == 0, instance_id, ..Client::default() };
         if client.is_classic {
+            client.prefers_sticky = self.mixes_assignors && self.below(2) == 0;
             client.next = Some(World::join(&mut client));
         } else {
             client.member_id = self.random.uuid().into();
@@ -305,6 +317,56 @@ fn clients_never_share_a_partition_and_end_up_with_all() {
         (0..120).for_each(|_| world.round());
         assert!(world.clients.is_empty() || world.owned() == world.all_partitions(), "seed {seed}");
     }
+}
+
+#[test]
+fn no_sync_is_inconsistent_when_clients_prefer_different_assignors() {
+    for seed in 0..20 {
+        println!("seed {seed}");
+        let mut world = World { mixes_assignors: true, ..World::new(seed) };
+        (0..200).for_each(|_| world.round());
+    }
+}
+
+#[test]
+fn a_member_outlives_a_change_of_the_group_type_between_its_join_and_its_sync() {
+    let mut world = World { has_faults: false, ..World::new(0) };
+    let syncs_with = |client: &Client| match &client.next {
+        Some(GroupCommand::Sync(sync)) => sync.protocol_name.clone(),
+        _ => None,
+    };
+
+    // The first request of each only fetches a member id.
+    for prefers_sticky in [false, true] {
+        let mut client = Client { is_classic: true, prefers_sticky, ..Client::default() };
+        client.next = Some(World::join(&mut client));
+        world.clients.push(client);
+    }
+    for number in [0, 1, 0, 1] {
+        world.classic_request(number);
+    }
+    let step = world.bench.pass_until(world.bench.now.monotonic.plus(Duration::from_secs(1)));
+    world.deliver(step.replies);
+    assert_eq!(syncs_with(&world.clients[1]).as_deref(), Some("range"));
+
+    world.clients.push(Client { member_id: "new".into(), ..Client::default() });
+    world.heartbeat(2);
+    assert!(world.bench.shard.consumer_group("g").is_some());
+    (0..40).for_each(|_| world.round());
+    assert_eq!(world.owned(), world.all_partitions());
+
+    let rejoin = World::join(&mut world.clients[1]);
+    world.clients[1].next = Some(rejoin);
+    world.classic_request(1);
+    assert_eq!(syncs_with(&world.clients[1]).as_deref(), Some("sticky"));
+
+    world.clients.truncate(2);
+    let leave =
+        ConsumerHeartbeat { group_id: "g".into(), member_id: "new".into(), member_epoch: -1, ..Default::default() };
+    world.submit(GroupCommand::ConsumerHeartbeat(Box::new(leave)));
+    assert!(world.bench.shard.classic_group("g").is_some());
+    (0..40).for_each(|_| world.round());
+    assert_eq!(world.owned(), world.all_partitions());
 }
 
 fn join(member_id: &str, topic: &str) -> ConsumerHeartbeat {
