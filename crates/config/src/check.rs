@@ -41,6 +41,8 @@ fn derived_default(config: &ServerConfig, key: &str) -> Option<String> {
         "hanzo.http.listener" => {
             config.http_listener.as_ref().map(|http| http.endpoint.to_string()).unwrap_or_default()
         }
+        // Without a value, each topic decides.
+        "offsets.retention.minutes" => String::new(),
         // Kerberos, which is Kafka's default, is never enabled.
         "sasl.enabled.mechanisms" => String::new(),
         "ssl.enabled.protocols" => crate::ssl::default_protocol(&config.settings).to_owned(),

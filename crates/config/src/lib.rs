@@ -156,8 +156,8 @@ pub struct OffsetsSettings {
     pub replication_factor: i16,
     /// `offsets.topic.segment.bytes`
     pub segment_bytes: i32,
-    /// `offsets.retention.minutes`
-    pub retention: Duration,
+    /// `offsets.retention.minutes`, if it is set.
+    pub retention: Option<Duration>,
     /// `offsets.retention.check.interval.ms`
     pub retention_check_interval: Duration,
     /// `offset.metadata.max.bytes`

@@ -15,8 +15,8 @@ pub struct GroupConfig {
     pub size_max: usize,
     /// `offset.metadata.max.bytes`.
     pub offset_metadata_bytes_max: usize,
-    /// `offsets.retention.minutes`.
-    pub offsets_retention: Duration,
+    /// `offsets.retention.minutes`, if it is set. Otherwise an offset lasts as long as its topic keeps records.
+    pub offsets_retention: Option<Duration>,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval: Duration,
 }

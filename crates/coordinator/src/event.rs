@@ -19,6 +19,8 @@ pub enum CoordinatorEvent {
     MemberEvicted { group_id: Str, member_id: Str, timeout: MemberTimeout },
     /// Committed offsets are deleted because of their age.
     OffsetsExpired { group_id: Str, offsets: Vec<ExpiredOffset> },
+    /// An idle group is deleted before its offsets' retention has passed, because memory is running out.
+    IdleGroupEvicted { group_id: Str, idle_days: i64 },
     /// An open transaction is aborted, because it has outlasted `transaction.timeout.ms`.
     TransactionTimedOut { transactional_id: Str, producer: TxnProducer, timeout_ms: i32 },
     /// A new producer has taken over the transactional id of `producer`.
@@ -100,6 +102,11 @@ impl fmt::Display for CoordinatorEvent {
             CoordinatorEvent::OffsetsExpired { group_id, offsets } => {
                 write!(f, "{} offsets of group {} expired", offsets.len(), bounded(group_id))
             }
+            CoordinatorEvent::IdleGroupEvicted { group_id, idle_days } => write!(
+                f,
+                "group {group_id} and its offsets are deleted after {idle_days} idle days, because groups are at their memory limit: \
+                 delete unused groups, or raise hanzo.memory.bytes"
+            ),
             CoordinatorEvent::TransactionTimedOut { transactional_id, producer, timeout_ms } => write!(
                 f,
                 "transaction of {transactional_id} aborted: producer {} did not end it within {timeout_ms} ms (transaction.timeout.ms)",

@@ -55,7 +55,7 @@ pub use group::share::command as share;
 pub use load::{Load, LoadError, LoadId};
 pub use machine::Machine;
 pub use marker::{TxnMarker, TxnProducer};
-pub use memory::{Growth, MemoryUse};
+pub use memory::{Growth, IdleId, MemoryUse};
 pub use partition::partition_for_group;
 pub use shard::Append;
 pub use shards::{Effects, Leadership, LogState, Notice, OpenLog, Replies, Shards};

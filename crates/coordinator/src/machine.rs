@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use stream_types::{Monotonic, Now, Offset};
 
-use crate::{CoordinatorError, Growth, Step, TxnMarker, TxnProducer};
+use crate::{CoordinatorError, Growth, IdleId, Step, TxnMarker, TxnProducer};
 
 /// A state machine over the records of one partition. It changes durably only in [`Machine::replay`].
 pub trait Machine {
@@ -67,6 +67,16 @@ pub trait Machine {
 
     /// What a client's command would add to that; `None` for one that must be served even without memory.
     fn growth(&self, command: &Self::Command) -> Option<Growth>;
+
+    /// What it may delete when memory runs out. It may visit all of its state.
+    fn idle_ids(&self, _now: Now) -> Vec<IdleId> {
+        Vec::new()
+    }
+
+    /// Deletes one of those. No command has come since [`Machine::idle_ids`] returned it.
+    fn evict(&mut self, _now: Now, _idle: &IdleId) -> Step<Self::Token, Self::Reply, Self::Request> {
+        Step::new()
+    }
 
     /// Whether the reply tells only of what no record holds, so that it may leave before anything is committed.
     fn can_reply_before_commit(reply: &Self::Reply) -> bool;

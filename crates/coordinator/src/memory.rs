@@ -5,10 +5,12 @@
 //!
 //! A new group or transactional id is rejected at the limit. Those that exist may grow by half as much again, so that an
 //! application that makes up ids stops no other. Loads, and the broker's own commands, are never rejected.
+//! Shortly before the limit, `shards/evict.rs` deletes what a machine calls idle.
 
 use std::time::Duration;
 
-use stream_types::{ErrorCode, Monotonic};
+use stream_codec::Str;
+use stream_types::{ErrorCode, Monotonic, WallMillis};
 
 /// A shard is measured again when its commands and records amount to this part of it...
 const UNMEASURED_PART: usize = 8;
@@ -26,6 +28,17 @@ pub struct Growth {
     pub is_new_id: bool,
     /// The response if there is no room.
     pub error: ErrorCode,
+}
+
+/// An id that its machine keeps only while there is room.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct IdleId {
+    /// The group's id.
+    pub id: Str,
+    /// When it was last used.
+    pub idle_since: WallMillis,
+    /// About how much memory its deletion frees.
+    pub bytes: usize,
 }
 
 /// The memory of all shards of a coordinator on this broker.

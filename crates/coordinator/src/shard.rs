@@ -17,7 +17,7 @@ use stream_codec::batch::BatchBuilder;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, Sequence, planted};
 
 use crate::memory::MemoryMeter;
-use crate::{CoordinatorEvent, CoordinatorRecord, Machine, Replies, Step, StepKind};
+use crate::{CoordinatorEvent, CoordinatorRecord, IdleId, Machine, Replies, Step, StepKind};
 
 /// Records of one append, about (bytes); what is above goes with the next one.
 const APPEND_BYTES_MAX: usize = 512 * 1024;
@@ -138,6 +138,14 @@ impl<M: Machine> Shard<M> {
             let step = self.machine.tick(now);
             self.take(now, step);
         }
+    }
+
+    pub(crate) fn evict(&mut self, now: Now, idle: &IdleId) {
+        let step = self.machine.evict(now, idle);
+        self.take(now, step);
+
+        // Measured again at once. With the old estimate, the same memory would be freed twice.
+        self.meter = MemoryMeter::default();
     }
 
     pub(crate) fn is_poisoned(&self) -> bool {

@@ -244,7 +244,7 @@ impl Publisher {
         }
 
         // The groups' metadata comes before the coordinators, because a shard that loads assigns partitions by it.
-        broker.group_metadata.follow(&broker.static_config, image, changes);
+        broker.group_metadata.follow(image, changes);
         broker.share_state.coordinator.follow_leadership(node_id, &broker.partitions, image, changes);
         broker.groups.follow(node_id, &broker.partitions, image, changes);
         broker.transactions.coordinator.follow_leadership(node_id, &broker.partitions, image, changes);

@@ -116,11 +116,14 @@ pub(super) fn transaction_settings(reader: Reader<'_>) -> Result<TransactionSett
 }
 
 pub(super) fn offsets_settings(reader: Reader<'_>) -> Result<OffsetsSettings, ConfigError> {
+    const RETENTION: &str = "offsets.retention.minutes";
+    let retention = Duration::from_secs(60 * reader.long(RETENTION)? as u64);
+
     Ok(OffsetsSettings {
         num_partitions: reader.int("offsets.topic.num.partitions")?,
         replication_factor: reader.int("offsets.topic.replication.factor")? as i16,
         segment_bytes: reader.int("offsets.topic.segment.bytes")?,
-        retention: Duration::from_secs(60 * reader.long("offsets.retention.minutes")? as u64),
+        retention: reader.text(RETENTION).is_some().then_some(retention),
         retention_check_interval: millis(reader, "offsets.retention.check.interval.ms")?,
         metadata_bytes_max: reader.size("offset.metadata.max.bytes")?,
     })

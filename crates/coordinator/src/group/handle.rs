@@ -10,7 +10,9 @@ use stream_types::{Monotonic, Now, Offset};
 use super::rebalances::{trigger_of_command, trigger_of_timer};
 use super::timers::{TimerKey, Timers};
 use super::*;
-use crate::{CoordinatorError, GroupCommand, GroupConfig, GroupReply, Growth, Machine, Step, TxnMarker, TxnProducer};
+use crate::{
+    CoordinatorError, GroupCommand, GroupConfig, GroupReply, Growth, IdleId, Machine, Step, TxnMarker, TxnProducer,
+};
 
 impl<Token> Groups<Token> {
     /// A machine that knows nothing yet: [`Machine::replay`] every record of the log, then call [`Machine::loaded`]. `seed` makes
@@ -158,6 +160,17 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
 
     fn growth(&self, command: &GroupCommand) -> Option<Growth> {
         self.growth_of(command)
+    }
+
+    fn idle_ids(&self, now: Now) -> Vec<IdleId> {
+        self.idle_groups(now)
+    }
+
+    fn evict(&mut self, now: Now, idle: &IdleId) -> Step<Token> {
+        // A group can have any number of offsets, and every prefix of their tombstones can be loaded.
+        let mut step = Step { is_atomic: false, ..Step::new() };
+        self.evict_group(now, idle, &mut step);
+        step
     }
 
     /// A heartbeat tells of sessions and rebalances: a slow disk must not let members believe that their coordinator is gone.

@@ -26,15 +26,16 @@ impl<Token> Groups<Token> {
         }
 
         for (group_id, group) in &self.groups {
-            bytes += group_id.len();
-            bytes += match group {
-                Group::Classic(group) => group.memory_bytes(),
-                Group::Consumer(group) => group.memory_bytes(),
-                Group::Share(group) => group.memory_bytes(),
-                Group::Streams(_) => 0,
-            };
+            bytes += group_id.len() + group.memory_bytes();
         }
         bytes
+    }
+
+    /// About what the deletion of a group frees.
+    pub(super) fn group_bytes(&self, group_id: &str) -> usize {
+        let stored = self.stored.get(group_id).map_or(0, |value| group_id.len() + stored_bytes(value));
+        let group = self.groups.get(group_id).map_or(0, |group| group_id.len() + group.memory_bytes());
+        stored + group + self.offsets.group_bytes(group_id)
     }
 
     pub(super) fn growth_of(&self, command: &GroupCommand) -> Option<Growth> {
@@ -103,6 +104,17 @@ impl<Token> Groups<Token> {
     }
 }
 
+impl<Token> Group<Token> {
+    fn memory_bytes(&self) -> usize {
+        match self {
+            Group::Classic(group) => group.memory_bytes(),
+            Group::Consumer(group) => group.memory_bytes(),
+            Group::Share(group) => group.memory_bytes(),
+            Group::Streams(_) => 0,
+        }
+    }
+}
+
 impl<Token> ClassicGroup<Token> {
     fn memory_bytes(&self) -> usize {
         let member_bytes = |member: &Member<Token>| {
@@ -115,7 +127,7 @@ impl<Token> ClassicGroup<Token> {
         size_of::<Self>() + self.id.len() + map_bytes(&self.members) + members + pending + topics
     }
 
-    /// A map keeps its last node when it is emptied, which would double the size of a group for the week that it is kept.
+    /// A map keeps its last node when it is emptied, which would double the size of a group for as long as it is kept.
     pub(super) fn release_empty_maps(&mut self) {
         if self.members.is_empty() {
             self.members = Default::default();

@@ -76,9 +76,14 @@ impl<Token> Groups<Token> {
     }
 
     /// The retention of a copied offset counts from the promotion of its topic.
-    pub(super) fn is_kept_for_mirror(&self, now: WallMillis, topic: &str, committed: &CommittedOffset) -> bool {
+    pub(super) fn is_kept_for_mirror(
+        &self,
+        now: WallMillis,
+        topic: &str,
+        committed: &CommittedOffset,
+        retention_ms: i64,
+    ) -> bool {
         let metadata = self.consumer.metadata.as_ref().filter(|_| committed.is_copied);
-        let retention_ms = i64::try_from(self.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
         metadata
             .and_then(|it| it.mirrored_until(topic))
             .is_some_and(|until| now.0 < until.0.saturating_add(retention_ms))

@@ -23,6 +23,7 @@ mod delete;
 mod delete_offsets;
 mod describe;
 mod epoch;
+mod evict;
 mod expire;
 mod fetch;
 mod handle;

@@ -145,14 +145,13 @@ impl Offsets {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        let mut bytes = map_bytes(&self.groups);
-        for (group_id, topics) in &self.groups {
-            bytes += group_id.len() + map_bytes(topics);
-            for (topic, partitions) in topics {
-                bytes += topic.len() + map_bytes(partitions) + partitions.values().map(Slot::heap_bytes).sum::<usize>();
-            }
-        }
-        bytes
+        let groups = self.groups.iter().map(|(group_id, topics)| group_id.len() + topics_bytes(topics));
+        map_bytes(&self.groups) + groups.sum::<usize>()
+    }
+
+    /// One group's part of [`Offsets::memory_bytes`].
+    pub(crate) fn group_bytes(&self, group_id: &str) -> usize {
+        self.groups.get(group_id).map_or(0, |topics| group_id.len() + topics_bytes(topics))
     }
 
     /// The newest offsets of a group, sorted.
@@ -346,4 +345,12 @@ impl Offsets {
             self.groups.remove(&key.group);
         }
     }
+}
+
+fn topics_bytes(topics: &BTreeMap<Str, Partitions>) -> usize {
+    let mut bytes = map_bytes(topics);
+    for (topic, partitions) in topics {
+        bytes += topic.len() + map_bytes(partitions) + partitions.values().map(Slot::heap_bytes).sum::<usize>();
+    }
+    bytes
 }

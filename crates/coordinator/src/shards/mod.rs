@@ -10,6 +10,7 @@
 //! - While a shard loads, commands get COORDINATOR_LOAD_IN_PROGRESS.
 
 mod elect;
+mod evict;
 mod load;
 mod serve;
 #[cfg(test)]
@@ -104,6 +105,8 @@ pub struct Shards<M: Machine> {
     load_count: u64,
     is_stopping: bool,
     memory: MemoryUse,
+    /// No search for idle ids begins earlier.
+    next_eviction: Monotonic,
     /// Commands that were rejected for lack of memory, and not reported yet.
     rejections: u64,
     replies: Replies<M>,
@@ -153,6 +156,7 @@ impl<M: Machine> Shards<M> {
             load_count: 0,
             is_stopping: false,
             memory: MemoryUse::UNLIMITED,
+            next_eviction: Monotonic::default(),
             rejections: 0,
             replies: Vec::new(),
             notices: Vec::new(),

@@ -10,10 +10,15 @@ use crate::{LoadId, Machine};
 impl<M: Machine> Shards<M> {
     /// Handles a client's command.
     pub fn handle(&mut self, now: Now, shard: i32, command: M::Command, token: M::Token) {
+        // Not before other commands, which may be those of an idle group that is just coming back.
+        let growth = self.machine_of(shard).and_then(|machine| machine.growth(&command));
+        if growth.is_some_and(|growth| growth.is_new_id) {
+            self.evict_idle_ids(now);
+        }
+
         let error = match self.led.get_mut(&shard).map(|led| &mut led.state) {
             _ if self.is_stopping => ErrorCode::NotCoordinator,
             Some(State::Active(shard)) => {
-                let growth = shard.machine().growth(&command);
                 let Some(Err(error)) = growth.map(|growth| self.memory.admit(growth)) else {
                     shard.meter.record_growth(growth.map_or(0, |growth| growth.bytes));
                     return shard.handle(now, command, token);
@@ -117,6 +122,8 @@ impl<M: Machine> Shards<M> {
                 }
             }
         }
+
+        self.evict_idle_ids(now);
     }
 
     fn active(&mut self, id: LoadId) -> Option<&mut Shard<M>> {

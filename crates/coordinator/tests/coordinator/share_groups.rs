@@ -69,7 +69,7 @@ impl Shard {
             initial_rebalance_delay: Duration::ZERO,
             size_max: 1,
             offset_metadata_bytes_max: 0,
-            offsets_retention: Duration::ZERO,
+            offsets_retention: Some(Duration::ZERO),
             offsets_retention_check_interval: SESSION,
         };
         let mut machine = Groups::new(Arc::new(config), 1);

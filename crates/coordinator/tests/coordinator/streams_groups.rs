@@ -81,7 +81,7 @@ impl Bench {
             initial_rebalance_delay: Duration::ZERO,
             size_max: 100,
             offset_metadata_bytes_max: 100,
-            offsets_retention: RETENTION,
+            offsets_retention: Some(RETENTION),
             offsets_retention_check_interval: RETENTION,
         };
         let groups = Groups::new(Arc::new(config), 1).with_metadata(Arc::new(cluster));

@@ -29,6 +29,7 @@ mod lost_segment;
 mod migration;
 mod new_topics;
 mod offset_gaps;
+mod offset_retention;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
 mod power_loss;

@@ -123,7 +123,7 @@ fn config() -> GroupConfig {
         initial_rebalance_delay: Duration::from_millis(100),
         size_max: 100,
         offset_metadata_bytes_max: 4096,
-        offsets_retention: Duration::from_secs(7 * 24 * 3600),
+        offsets_retention: None,
         offsets_retention_check_interval: Duration::from_secs(600),
     }
 }

@@ -10,7 +10,9 @@ use stream_codec::Str;
 use stream_coordinator::group::streams::{MemoryCharge, StreamsSettings};
 use stream_coordinator::share::ShareSettings;
 use stream_coordinator::{Assignor, ClusterMetadata, ConsumerSettings};
-use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config, effective_membership_config};
+use stream_metadata::config_def::{
+    StaticConfig, effective_consumer_group_config, effective_membership_config, effective_topic_config,
+};
 use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage};
 use stream_types::{PartitionIndex, Uuid, WallMillis};
 
@@ -24,6 +26,7 @@ const ASSIGNORS: &str = "group.consumer.assignors";
 /// Shared by all their shards.
 #[derive(Debug)]
 pub(crate) struct GroupMetadata {
+    config: StaticConfig,
     snapshot: ArcSwap<Snapshot>,
     may_expire: AtomicBool,
     streams_memory: Arc<MemoryPool>,
@@ -55,6 +58,7 @@ impl GroupMetadata {
         }
         let settings = Arc::new(AllSettings::new(&image, config));
         GroupMetadata {
+            config: config.clone(),
             snapshot: ArcSwap::from_pointee(Snapshot { image, version: 0, settings }),
             may_expire: AtomicBool::new(false),
             streams_memory: MemoryPool::new(memory, STREAMS_MEMORY_DIVISOR),
@@ -67,7 +71,7 @@ impl GroupMetadata {
     }
 
     /// Called by the metadata publisher only, after the image's ACLs have taken effect.
-    pub(crate) fn follow(&self, config: &StaticConfig, image: &Arc<MetadataImage>, changes: &TopicChanges<'_>) {
+    pub(crate) fn follow(&self, image: &Arc<MetadataImage>, changes: &TopicChanges<'_>) {
         let before = self.snapshot.load();
         let is_new_or_larger = |topic: &&Arc<TopicImage>| {
             before.image.topics().by_id(topic.id).is_none_or(|old| old.partition_count() != topic.partition_count())
@@ -77,7 +81,7 @@ impl GroupMetadata {
             || !before.image.shares_acls_with(image);
         let settings = match before.image.shares_configs_with(image) {
             true => Arc::clone(&before.settings),
-            false => Arc::new(AllSettings::new(image, config)),
+            false => Arc::new(AllSettings::new(image, &self.config)),
         };
         let version = before.version + u64::from(has_changed);
         self.snapshot.store(Arc::new(Snapshot { image: Arc::clone(image), version, settings }));
@@ -97,6 +101,17 @@ impl ClusterMetadata for GroupMetadata {
 
     fn holds_retention(&self, group_id: &str, topic: &str) -> bool {
         self.snapshot.load().image.is_held_by(topic, group_id)
+    }
+
+    fn record_retention(&self, topic: &str) -> Option<Duration> {
+        let snapshot = self.snapshot.load();
+        snapshot.image.topic(topic)?;
+
+        let config = effective_topic_config(&snapshot.image, &self.config, topic);
+        Some(match u64::try_from(config.retention_ms) {
+            Ok(retention_ms) if config.cleanup_policy.delete => Duration::from_millis(retention_ms),
+            _ => Duration::MAX,
+        })
     }
 
     fn mirrored_until(&self, topic: &str) -> Option<WallMillis> {

@@ -332,6 +332,7 @@ fn log_event(event: &CoordinatorEvent) {
         CoordinatorEvent::Rebalance { .. } => tracing::info!(target: "groups", "{event}"),
         CoordinatorEvent::MemberEvicted { .. } => tracing::info!(target: "groups", "{event}"),
         CoordinatorEvent::OffsetsExpired { .. } => tracing::debug!(target: "groups", "{event}"),
+        CoordinatorEvent::IdleGroupEvicted { .. } => tracing::warn!(target: "groups", "{event}"),
         CoordinatorEvent::TransactionTimedOut { .. } => tracing::info!(target: "transactions", "{event}"),
         CoordinatorEvent::ProducerFenced { .. } => tracing::info!(target: "transactions", "{event}"),
     }

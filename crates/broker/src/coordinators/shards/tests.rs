@@ -174,7 +174,7 @@ fn config() -> GroupConfig {
         initial_rebalance_delay: Duration::ZERO,
         size_max: 10,
         offset_metadata_bytes_max: 4096,
-        offsets_retention: Duration::from_secs(3600),
+        offsets_retention: Some(Duration::from_secs(3600)),
         offsets_retention_check_interval: Duration::from_secs(600),
     }
 }

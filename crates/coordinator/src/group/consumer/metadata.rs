@@ -23,6 +23,11 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
         false
     }
 
+    /// How long the topic keeps records: [`Duration::MAX`] if their age never deletes them. `None` if there is no such topic.
+    fn record_retention(&self, _topic: &str) -> Option<Duration> {
+        None
+    }
+
     /// When a mirror topic was promoted; the end of time while it is a mirror.
     fn mirrored_until(&self, _topic: &str) -> Option<WallMillis> {
         None

@@ -1,11 +1,10 @@
-//! What a consumer group has to say about its offsets: who may commit and fetch them, and when they expire.
+//! Who may commit and fetch a consumer group's offsets.
 
-use stream_codec::Str;
-use stream_types::{ErrorCode, Now, WallMillis};
+use stream_types::{ErrorCode, WallMillis};
 
 use super::{ConsumerGroup, Member};
 use crate::group::Groups;
-use crate::{CommitOffsets, FetchOffsets, Step};
+use crate::{CommitOffsets, FetchOffsets};
 
 impl ConsumerGroup {
     /// When its members last changed.
@@ -57,15 +56,6 @@ impl<Token> Groups<Token> {
             Ok(())
         } else {
             Err(member.stale_epoch_error())
-        }
-    }
-
-    /// An empty group without offsets is deleted.
-    pub(in crate::group) fn expire_consumer_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
-        let Some(group) = self.consumer_group(group_id).map(|group| &group.durable) else { return };
-        let last_assigned = group.target_epoch.map(|target| target.timestamp).unwrap_or_default();
-        if self.expire_unsubscribed_offsets(now, group_id, last_assigned, step) {
-            self.delete_consumer_group(now, group_id, step);
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Who may commit and fetch a streams group's offsets, and when they expire.
+//! Who may commit and fetch a streams group's offsets.
 
 use stream_codec::Str;
-use stream_types::{ErrorCode, Now, WallMillis};
+use stream_types::{ErrorCode, WallMillis};
 
 use super::{Role, StreamsGroup};
 use crate::group::Groups;
-use crate::{CommitOffsets, FetchOffsets, Step};
+use crate::{CommitOffsets, FetchOffsets};
 
 impl StreamsGroup {
     /// When its members last changed.
@@ -51,13 +51,5 @@ impl<Token> Groups<Token> {
         }
         let assignment = group.durable.assignments.get(member_id).ok_or(ErrorCode::UnknownMemberId)?;
         if fetch.member_epoch == assignment.epoch { Ok(()) } else { Err(ErrorCode::StaleMemberEpoch) }
-    }
-
-    pub(in crate::group) fn expire_streams_group(&mut self, now: Now, group_id: &Str, step: &mut Step<Token>) {
-        let Some(group) = self.streams_group(group_id) else { return };
-        let last_assigned = group.last_assigned().unwrap_or_default();
-        if self.expire_unsubscribed_offsets(now, group_id, last_assigned, step) {
-            self.delete_streams_group(group_id, step);
-        }
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn config() -> GroupConfig {
         initial_rebalance_delay: Duration::from_secs(3),
         size_max: 1000,
         offset_metadata_bytes_max: 16,
-        offsets_retention: Duration::from_secs(7 * 24 * 3600),
+        offsets_retention: None,
         offsets_retention_check_interval: Duration::from_secs(600),
     }
 }

@@ -18,6 +18,8 @@ pub(super) struct State {
     pub(super) is_enabled: bool,
     /// Partition counts.
     pub(super) topics: BTreeMap<Str, i32>,
+    /// How long topics keep records.
+    pub(super) retentions: BTreeMap<Str, Duration>,
     pub(super) settings: ConsumerSettings,
     version: u64,
 }
@@ -35,7 +37,13 @@ impl Default for Cluster {
             allows_downgrade: true,
             regex_refresh_interval: Duration::from_secs(600),
         };
-        Cluster(Mutex::new(State { is_enabled: true, topics: BTreeMap::new(), settings, version: 0 }))
+        Cluster(Mutex::new(State {
+            is_enabled: true,
+            topics: BTreeMap::new(),
+            retentions: BTreeMap::new(),
+            settings,
+            version: 0,
+        }))
     }
 }
 
@@ -73,6 +81,10 @@ impl ClusterMetadata for Cluster {
 
     fn streams_settings(&self, _: &str) -> Arc<crate::group::streams::StreamsSettings> {
         unreachable!("these tests have no streams groups")
+    }
+
+    fn record_retention(&self, topic: &str) -> Option<Duration> {
+        self.0.lock().unwrap().retentions.get(topic).copied()
     }
 
     fn version(&self) -> u64 {

@@ -1,6 +1,6 @@
 //! The script commands of consumer groups, and how their records and replies are printed.
 //!
-//! - `cluster t:3 u:0 interval=1s` sets partition counts (0 deletes) and settings.
+//! - `cluster t:3 u:0 interval=1s` sets partition counts (0 deletes) and settings. `keeps=t:30d` sets how long topics keep records.
 //! - `beat A join topics=t` joins with member id `A`, and `beat A owns=t-0,t-1` is a later heartbeat. `resolved` adds the topics of `regex=`.
 //! - `t-0@2` is a partition that was assigned at epoch 2.
 
@@ -24,6 +24,10 @@ pub(super) fn change_cluster(cluster: &Cluster, words: &Words<'_>) {
             state.topics.insert(name.into(), count.parse().unwrap());
         }
         state.topics.retain(|_, count| *count > 0);
+        for entry in words.list("keeps") {
+            let (name, retention) = entry.split_once(':').unwrap();
+            state.retentions.insert(name.into(), duration(retention));
+        }
         state.is_enabled = words.number("enabled").map_or(state.is_enabled, |flag| flag == 1);
         let settings = &mut state.settings;
         settings.assignment_interval = words.text("interval").map_or(settings.assignment_interval, duration);

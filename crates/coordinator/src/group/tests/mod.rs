@@ -114,6 +114,11 @@ fn offsets_expire() {
 }
 
 #[test]
+fn offsets_last_as_long_as_their_topic_keeps_records() {
+    check("expire_by_topic");
+}
+
+#[test]
 fn groups_are_described_and_listed() {
     check("describe");
 }

@@ -299,7 +299,7 @@ impl World {
 }
 
 fn run(seed: u64) -> World {
-    let config = GroupConfig { size_max: 5, offsets_retention: Duration::from_secs(900), ..config() };
+    let config = GroupConfig { size_max: 5, offsets_retention: Some(Duration::from_secs(900)), ..config() };
     let mut clients = BTreeMap::new();
     for group in 0..GROUPS.len() {
         for client in 0..CLIENT_COUNT {

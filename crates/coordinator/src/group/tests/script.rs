@@ -111,7 +111,8 @@ fn configure(config: &mut GroupConfig, words: &Words<'_>) {
         match *key {
             "delay" => config.initial_rebalance_delay = duration(value),
             "max" => config.size_max = value.parse().unwrap(),
-            "retention" => config.offsets_retention = duration(value),
+            "retention" => config.offsets_retention = Some(duration(value)),
+            "check" => config.offsets_retention_check_interval = duration(value),
             _ => panic!("{key}"),
         }
     }

@@ -302,7 +302,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .high()
         .honoured()
-        .doc("How long the offsets of a group without members are kept."),
+        .doc("How long the offsets of a group without members are kept; unless it is set, as long as their topic keeps records, from seven days to a year."),
     int("offsets.topic.compression.codec", "0").high().doc("The codec of the offsets topic by its number; 0 is none."),
     int("offsets.topic.num.partitions", "50")
         .from(1)

@@ -251,7 +251,7 @@ const LINES: &[Line] = &[
     Line::Default("message.max.bytes"),
     Line::Title("Consumer groups"),
     Line::Default("group.initial.rebalance.delay.ms"),
-    Line::Default("offsets.retention.minutes"),
+    Line::Example("offsets.retention.minutes", "10080"),
     Line::Default("offsets.topic.replication.factor"),
     Line::Title("HTTP listener, logging and memory"),
     Line::Default("hanzo.http.listener"),

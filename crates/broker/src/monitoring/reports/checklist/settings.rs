@@ -27,7 +27,6 @@ const KEYS: &[&str] = &[
     "message.max.bytes",
     "min.insync.replicas",
     "num.partitions",
-    "offsets.retention.minutes",
     "remote.log.storage.system.enable",
     "sasl.enabled.mechanisms",
     "ssl.principal.mapping.rules",
@@ -46,6 +45,10 @@ pub(super) fn values(broker: &Broker, image: &MetadataImage) -> Vec<Verdict> {
     for (key, url) in [("hanzo.store.url", store_url), ("hanzo.archive.url", config.archive_url.as_ref())] {
         values.push(Verdict::setting(key, &url.map(ToString::to_string).unwrap_or_default()));
     }
+
+    // Leaving it out differs from setting it to Kafka's default.
+    let minutes = config.offsets.retention.map(|retention| (retention.as_secs() / 60).to_string());
+    values.push(Verdict::setting("offsets.retention.minutes", &minutes.unwrap_or_default()));
 
     // Lists may differ in their members, and a node may name itself otherwise. A wrong address shows only when that
     // voter must lead.
