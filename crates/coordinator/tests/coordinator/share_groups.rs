@@ -118,7 +118,9 @@ impl Shard {
     fn end_job(&mut self, outcome: JobOutcome) -> StateOperation {
         assert_eq!(self.jobs.len(), 1);
         self.share(ShareCommand::JobEnded(outcome));
-        self.jobs.remove(0).operations.pop_last().expect("an operation").1
+        let job = self.jobs.remove(0);
+        let (_, operation) = job.operations().last().expect("an operation");
+        operation.clone()
     }
 
     fn wait(&mut self, time: Duration) {

@@ -11,13 +11,19 @@ use stream_rpc::{Lane, NodeRequest, Route, json_content, leader_of};
 use stream_types::share::{ShareKey, StateOperation};
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
 use stream_wire::node_message::MessageKind;
+use tokio::time::timeout;
 
 use super::ShareState;
 use super::route::OPERATIONS_MAX;
 use crate::coordinators::internal_topics::InternalTopic;
 use crate::coordinators::shards::OFFSETS_TOPIC;
 
-/// Enough for the partitions of a new `__share_group_state` to open, and less than a client's request timeout.
+/// Operations that all jobs together have in flight. Each takes about a kilobyte, and a load can resume a job for every group.
+/// The share coordinator's mailbox has room for them and as many acknowledgements.
+pub(super) const JOB_PERMITS: usize = 2 * OPERATIONS_MAX;
+/// Together with [`JOB_TIMEOUT`], less than a client's request timeout.
+const PERMITS_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Enough for the partitions of a new `__share_group_state` to open.
 const JOB_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const NOTICE_ROUTE: Route = Route { lane: Lane::ShareState, timeout: Duration::from_secs(5) };
 
@@ -66,12 +72,20 @@ impl ShareState {
     }
 
     async fn run(&self, job: &StateJob) -> JobOutcome {
-        if job.operations.is_empty() {
+        // A larger job sends this many at a time.
+        let in_flight = job.operations().take(OPERATIONS_MAX).count();
+        if in_flight == 0 {
             return JobOutcome::Committed;
         }
         InternalTopic::ShareState.ensure_or_warn(&self.context).await;
+
+        // Before the operations are listed, so that a job that waits takes no memory for them.
+        let Ok(Ok(_permits)) = timeout(PERMITS_WAIT_MAX, self.job_permits.acquire_many(in_flight as u32)).await else {
+            return JobOutcome::Failed(ErrorCode::CoordinatorNotAvailable);
+        };
+
         let (mut operations, mut replaced) = (Vec::new(), Vec::new());
-        for (&(topic_id, partition), operation) in &job.operations {
+        for ((topic_id, partition), operation) in job.operations() {
             let key = ShareKey { group_id: job.group_id.to_string(), topic_id, partition: PartitionIndex(partition) };
             if !matches!(operation, StateOperation::Initialize { is_reset: false, .. }) {
                 replaced.push(key.clone());

@@ -41,6 +41,8 @@ pub(crate) struct ShareState {
     archiving_listener: OnceLock<Listener>,
     /// By a hash of the group id. One repair initializes a whole topic, so the reads of its other partitions wait for it.
     repair_turns: [Semaphore; REPAIR_TURNS],
+    /// One for each operation that a group's job has in flight.
+    job_permits: Semaphore,
 }
 
 impl ShareState {
@@ -60,6 +62,7 @@ impl ShareState {
             reset_listener: OnceLock::new(),
             archiving_listener: OnceLock::new(),
             repair_turns: std::array::from_fn(|_| Semaphore::new(1)),
+            job_permits: Semaphore::new(jobs::JOB_PERMITS),
         });
         jobs::start(&state);
         state.context.spawn("share state pruning", prune::run(Arc::clone(&state)));

@@ -1,6 +1,7 @@
 //! Commands, replies and settings of share groups.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use stream_codec::Str;
@@ -89,12 +90,21 @@ pub enum ShareReply {
 }
 
 /// What a group needs from the share coordinator.
+///
+/// After a load every group may have one, and they wait for their turn. So a job does not grow with the partitions of its topics.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StateJob {
     /// The group.
     pub group_id: Str,
-    /// Initializations and deletions.
-    pub operations: BTreeMap<TopicPartition, StateOperation>,
+    ranges: Vec<OperationRange>,
+}
+
+/// One operation for consecutive partitions.
+#[derive(Clone, PartialEq, Debug)]
+struct OperationRange {
+    topic_id: Uuid,
+    partitions: RangeInclusive<i32>,
+    operation: StateOperation,
 }
 
 /// How a [`StateJob`] ended.
@@ -140,6 +150,31 @@ pub struct DescribedShareMember {
     pub assignment: Vec<AssignedTopic>,
 }
 
+impl StateJob {
+    pub(super) fn new(group_id: Str, operations: BTreeMap<TopicPartition, StateOperation>) -> StateJob {
+        let mut ranges: Vec<OperationRange> = Vec::new();
+        for ((topic_id, partition), operation) in operations {
+            if let Some(last) = ranges.last_mut()
+                && last.topic_id == topic_id
+                && last.partitions.end().checked_add(1) == Some(partition)
+                && last.operation == operation
+            {
+                last.partitions = *last.partitions.start()..=partition;
+            } else {
+                ranges.push(OperationRange { topic_id, partitions: partition..=partition, operation });
+            }
+        }
+        StateJob { group_id, ranges }
+    }
+
+    /// Its initializations and deletions, sorted by partition.
+    pub fn operations(&self) -> impl Iterator<Item = (TopicPartition, &StateOperation)> {
+        self.ranges.iter().flat_map(|range| {
+            range.partitions.clone().map(move |partition| ((range.topic_id, partition), &range.operation))
+        })
+    }
+}
+
 impl ShareCommand {
     pub(crate) fn weight(&self) -> usize {
         match self {
@@ -147,5 +182,24 @@ impl ShareCommand {
             ShareCommand::Describe | ShareCommand::ListTopics => 1,
             ShareCommand::Change(_) | ShareCommand::JobEnded(_) => usize::MAX,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_keeps_every_operation_and_does_not_grow_with_the_partitions() {
+        let (first, second) = (Uuid([1; 16]), Uuid([2; 16]));
+        let delete = |state_epoch| StateOperation::Delete { state_epoch };
+        let mut operations: BTreeMap<_, _> = (0..1000).map(|partition| ((first, partition), delete(1))).collect();
+        // Another operation, another topic and a gap each begin a range.
+        operations.extend([((first, 1000), delete(2)), ((second, 1001), delete(2)), ((second, 1003), delete(2))]);
+
+        let job = StateJob::new("workers".into(), operations.clone());
+
+        assert_eq!(job.ranges.len(), 4);
+        assert!(job.operations().eq(operations.iter().map(|(partition, operation)| (*partition, operation))));
     }
 }

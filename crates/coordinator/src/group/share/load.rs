@@ -21,7 +21,7 @@ impl<Token> Groups<Token> {
                 topic.initialized.union(&topic.initializing).map(|partition| (*topic_id, *partition))
             });
             let operations = partitions.map(|partition| (partition, StateOperation::Delete { state_epoch: i32::MAX }));
-            step.requests.push(StateJob { group_id, operations: operations.collect() });
+            step.requests.push(StateJob::new(group_id, operations.collect()));
         }
     }
 }

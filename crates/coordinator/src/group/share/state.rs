@@ -112,7 +112,7 @@ impl<Token> Transition<'_, Token> {
         }
         self.timers.cancel(TimerKey::ShareState { group_id: self.group_id() });
         self.group.job = Some(Job { request });
-        self.step.requests.push(StateJob { group_id: self.group_id(), operations });
+        self.step.requests.push(StateJob::new(self.group_id(), operations));
     }
 
     fn end_job(&mut self, outcome: JobOutcome) {
