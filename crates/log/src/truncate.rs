@@ -113,6 +113,7 @@ impl Log {
 
         // Before anything changes: damage on the way has to be isolated first.
         let derivation = self.derive_truncated(boundary.end, now).map_err(|error| self.fail_unless_damaged(error))?;
+        self.load_aborts(boundary.segment.base_offset..name::OFFSET_MAX)?;
         let deletion = cause.permit(boundary.first_removed..self.log_end(), &dir)?;
         self.stage_settle(&mut files, boundary.end).map_err(|error| self.storage_failed(error))?;
         let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end)?.reserve();
@@ -339,7 +340,7 @@ impl Log {
             let file = self.reader.view.read().holes_file();
             let _ = file.save(&**self.disk(), self.dir());
         }
-        self.reader.view.write().transactions.aborted.remove(Offset::ZERO..offset);
+        self.reader.view.write().transactions.remove_aborts_below(name::OFFSET_MAX);
         self.reader.view.write().unknown.stop_awaiting_tier();
         self.remove_snapshots_after(Offset::NONE)?;
         let derivation = self.derive_truncated(offset, now)?;

@@ -14,7 +14,7 @@ use crate::index::{OffsetEntry, TimeEntry};
 use crate::log::{Active, Log};
 use crate::read::reader::Place;
 use crate::segment::Segment;
-use crate::transaction::{IndexEntry, save_index};
+use crate::transaction::{ACTIVE_ENTRIES_MAX, IndexEntry, save_index};
 
 /// The files of a segment that takes no more batches, none of them synced.
 pub(crate) struct Finished {
@@ -45,7 +45,17 @@ impl Log {
 
         let bytes_max = self.config.segment_bytes_max.min(i32::MAX as u64);
         let max_timestamp = group.batches.iter().map(|placed| placed.header.max_timestamp).max().unwrap_or(-1);
-        segment.size() + group.bytes > bytes_max || self.is_too_old(max_timestamp, now) || self.is_index_full()
+        segment.size() + group.bytes > bytes_max
+            || self.is_too_old(max_timestamp, now)
+            || self.is_index_full()
+            || self.is_txn_index_full(group)
+    }
+
+    /// Only a closed segment's aborts can leave memory, and a segment of the default size has room for millions.
+    fn is_txn_index_full(&self, group: &Group) -> bool {
+        let markers = self.active.segment.base_offset..name::OFFSET_MAX;
+        group.ended.iter().any(|ended| ended.is_aborted)
+            && self.reader.view.read().transactions.aborted.get(markers).len() >= ACTIVE_ENTRIES_MAX
     }
 
     /// `segment.ms` counts from the first batch's timestamp to that of what comes, if both are known.

@@ -81,6 +81,7 @@ impl Log {
             let new = Arc::new(Segment::swapped_in(self.disk(), self.dir(), &group.files));
             let end = view.segments.get(index + group.old.len()).map_or(view.end.offset, |next| next.base_offset);
             view.transactions.aborted.replace(first.base_offset..end, &group.aborted);
+            view.transactions.stored.remove(first.base_offset..end);
             view.segments.splice(index..index + group.old.len(), [new]);
         }
         view.forget_places();

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use stream_types::{Offset, WallMillis};
 
 use super::run::CompactionError;
-use super::transactions::Aborted;
 use crate::error::Context;
 use crate::files::held_dir::HeldDir;
 use crate::files::offset_file::OffsetFile;
 use crate::integrity::gaps;
 use crate::log::Log;
 use crate::producer::Producers;
+use crate::read::reader::LogReader;
 use crate::segment::Segment;
 use crate::segment::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
+use crate::transaction::AbortLookup;
 
 /// Closed segments that a compaction reads, and up to where.
 #[derive(Debug)]
@@ -32,7 +33,8 @@ pub struct CompactionPlan {
     /// The latest that a record without a timestamp can have come.
     pub(crate) closed: WallMillis,
     pub(crate) producers: Producers,
-    pub(super) aborted: Aborted,
+    pub(super) aborts: AbortLookup,
+    pub(super) reader: Arc<LogReader>,
     pub(crate) segment_bytes_max: u64,
     pub(crate) index_interval_bytes: u32,
     pub(crate) delete_retention_ms: i64,
@@ -133,7 +135,7 @@ impl Log {
             return None;
         }
         let log_start = view.log_start;
-        let aborted = Aborted::below(&view.transactions, end);
+        let aborts = AbortLookup::new(&view, &(Offset::ZERO..end));
         drop(view);
         // Too many open files: the next look at the log may find fewer.
         let dir = HeldDir::open(&**self.disk(), self.dir()).ok()?;
@@ -151,7 +153,8 @@ impl Log {
             log_start,
             closed: self.active.created,
             producers: self.reader.producers.lock().clone(),
-            aborted,
+            aborts,
+            reader: self.reader(),
             segment_bytes_max: self.config.segment_bytes_max,
             index_interval_bytes: self.config.index_interval_bytes,
             delete_retention_ms: self.config.delete_retention_ms,

@@ -32,6 +32,9 @@ pub enum CompactionError {
     /// The disk refused.
     #[error(transparent)]
     Disk(#[from] DiskError),
+    /// A `.txnindex` file cannot be read. The log derives it again, and the next compaction can succeed.
+    #[error(transparent)]
+    TransactionIndex(DiskError),
     /// A batch cannot be read, so it is not known what may go.
     #[error("{}: batch at position {position} is damaged: {source}", segment.display())]
     Corrupt {
@@ -147,13 +150,14 @@ impl CompactionPlan {
         let mut accounted = 0;
         let first = self.segments.partition_point(|segment| segment.base_offset <= self.first_dirty);
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
+            let aborted = self.aborted_in(segment)?;
             let done = each_batch(segment, self.end_of(segment), |batch| {
                 let header = batch.header();
                 if keys.is_full() {
                     return Ok(true);
                 }
                 if header.next_offset() > self.first_dirty {
-                    add_keys(&mut keys, batch, &self.aborted, self.log_start.max(self.first_dirty));
+                    add_keys(&mut keys, batch, &aborted, self.log_start.max(self.first_dirty));
                 }
                 if keys.bytes() - accounted >= KEY_STEP_BYTES {
                     accounted = keys.bytes();
@@ -166,6 +170,12 @@ impl CompactionPlan {
             }
         }
         Ok(keys)
+    }
+
+    /// One segment at a time, so that a long log's aborts need not fit in memory.
+    fn aborted_in(&self, segment: &Segment) -> Result<Aborted, CompactionError> {
+        let found = self.aborts.read(&self.reader, &(segment.base_offset..self.end_of(segment)));
+        found.map(Aborted::new).map_err(CompactionError::TransactionIndex)
     }
 
     fn end_of(&self, segment: &Segment) -> Offset {
@@ -210,6 +220,7 @@ impl CompactionPlan {
         for segment in old {
             let is_last_segment = last_segment.is_some_and(|last| Arc::ptr_eq(last, segment));
             let size = segment.size();
+            let segment_aborts = self.aborted_in(segment)?;
             let mut position = 0;
             each_batch(segment, self.end_of(segment), |batch| {
                 position += batch.bytes().len() as u64;
@@ -225,14 +236,14 @@ impl CompactionPlan {
                     || (header.record_count == 0 && is_placeholder(header));
                 let kept = if header.attributes.is_control() {
                     transactions.filter_marker(self, batch, &filter)?
-                } else if self.aborted.contains(header) {
+                } else if segment_aborts.contains(header) {
                     Kept::Nothing
                 } else {
                     filter.apply(batch)?
                 };
                 let has_records = !matches!(kept, Kept::Nothing);
                 transactions.record_batch(header, has_records || stays_empty);
-                aborted.extend(self.aborted.entry_of(header).filter(|_| has_records));
+                aborted.extend(segment_aborts.entry_of(header).filter(|_| has_records));
                 match kept {
                     Kept::Whole => writer.push(batch.bytes()),
                     Kept::Part(bytes) => writer.push(&bytes),

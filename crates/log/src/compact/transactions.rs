@@ -15,9 +15,9 @@ use stream_types::{Offset, ProducerId};
 
 use super::filter::{Filter, Kept, with_delete_horizon};
 use super::plan::CompactionPlan;
-use crate::transaction::{AbortedIndex, IndexEntry, Transactions};
+use crate::transaction::{AbortedIndex, IndexEntry, Overlapping};
 
-/// The aborted transactions with records or markers in a plan's segments.
+/// The aborted transactions with records or markers in one segment.
 #[derive(Debug)]
 pub(super) struct Aborted {
     /// From the first record to the marker, ascending.
@@ -26,12 +26,12 @@ pub(super) struct Aborted {
 }
 
 impl Aborted {
-    pub(super) fn below(transactions: &Transactions, end: Offset) -> Aborted {
+    pub(super) fn new(found: Overlapping) -> Aborted {
         let mut by_producer: HashMap<_, Vec<_>> = HashMap::new();
-        for aborted in transactions.aborted_in(Offset::ZERO..end) {
+        for aborted in found.transactions() {
             by_producer.entry(aborted.producer_id).or_default().push(aborted.first_offset..aborted.last_offset.plus(1));
         }
-        Aborted { by_producer, index: AbortedIndex::new(transactions.aborted.get(Offset::ZERO..end).to_vec()) }
+        Aborted { by_producer, index: AbortedIndex::new(found.entries) }
     }
 
     /// Whether a batch of records belongs to an aborted transaction.

@@ -90,6 +90,7 @@ impl Log {
         offsets: Range<Offset>,
         filled: Option<&SegmentFile>,
     ) -> Result<(), LogError> {
+        self.load_aborts(Offset::ZERO..name::OFFSET_MAX)?;
         let dir = HeldDir::open(&**self.disk(), self.dir())?;
         source.start = source.start.min(offsets.start);
 

@@ -240,9 +240,10 @@ impl LogCopy {
 
     /// Copies what stands beside a segment: its indexes, and the state of producers before it.
     fn copy_beside(&self, reader: &LogReader, segment: &Segment, end: Offset) -> Result<(), LogError> {
-        let aborted = encode(reader.view.read().transactions.aborted.get(segment.base_offset..end));
+        let mut aborted = reader.find_aborts(segment.base_offset..end)?.entries;
+        aborted.retain(|entry| entry.transaction.last_offset < end);
         if !aborted.is_empty() {
-            self.write(&name::file(segment.base_offset, name::TXN_INDEX), &aborted)?;
+            self.write(&name::file(segment.base_offset, name::TXN_INDEX), &encode(&aborted))?;
         }
         let indexes = [
             (name::INDEX, segment.offset_index.to_bytes()),

@@ -14,7 +14,7 @@ use crate::files::leader_epochs::Epochs;
 use crate::read::reader::{LogReader, View};
 use crate::repair::Hole;
 use crate::segment::Segment;
-use crate::transaction::{AbortedIndex, encode};
+use crate::transaction::{AbortedIndex, StoredAborts};
 
 /// The synced part of a log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -115,14 +115,19 @@ impl Extent {
         })
     }
 
-    pub(crate) fn crc_of_aborted(&self, aborted: &AbortedIndex) -> u32 {
-        crc32c(&encode(aborted.get(self.start.min(self.end)..self.end)))
+    fn crc_of_aborted(&self, resident: &AbortedIndex, stored: &StoredAborts) -> u32 {
+        stored.checksum(resident, self.start.min(self.end)..self.end)
     }
 
     /// The aborts of a log with holes are confirmed only while its segments are the same: a repair adds to them.
-    pub(crate) fn confirms_aborted(&self, aborted: &AbortedIndex, segments: &[Arc<Segment>]) -> bool {
+    pub(crate) fn confirms_aborted(
+        &self,
+        resident: &AbortedIndex,
+        stored: &StoredAborts,
+        segments: &[Arc<Segment>],
+    ) -> bool {
         let had_same_holes = self.crc_of_segments(segments) ^ self.segments_crc == 1;
-        self.crc_of_aborted(aborted) ^ self.aborted_crc == u32::from(had_same_holes)
+        self.crc_of_aborted(resident, stored) ^ self.aborted_crc == u32::from(had_same_holes)
     }
 
     /// Whether the closed segments are the recorded ones, and no repair has split the last or added a first.
@@ -204,7 +209,8 @@ impl LogReader {
         extent.epochs_crc = extent.crc_of_epochs(&view.epochs, log_start) ^ u32::from(lacks_epochs);
         extent.tiered_epochs = (extent.has_remote_part && log_start < extent.start)
             .then(|| (log_start, crc_of_epochs(&view.epochs, log_start..extent.start)));
-        extent.aborted_crc = extent.crc_of_aborted(&view.transactions.aborted) ^ u32::from(missing.is_some());
+        extent.aborted_crc =
+            extent.crc_of_aborted(&view.transactions.aborted, &view.transactions.stored) ^ u32::from(missing.is_some());
         extent
     }
 

@@ -15,6 +15,8 @@ mod resume;
 mod topic_id;
 mod verify;
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -36,7 +38,9 @@ use crate::repair::HolesFile;
 use crate::segment::Segment;
 use crate::segment_checkpoint::SegmentCheckpoint;
 use crate::set_aside::SetAside;
-use crate::transaction::{AbortedIndex, Transactions, load_indexes};
+use crate::transaction::{
+    AbortedIndex, Block, CLOSED_ENTRIES_MAX, ENTRY_BYTES, StoredAborts, Transactions, load_indexes,
+};
 use list::Contents;
 use topic_id::TopicIdFile;
 
@@ -75,6 +79,7 @@ struct Opening<'a> {
     source: Source,
     unfinished_txn_indexes: Vec<Offset>,
     aborted: AbortedIndex,
+    stored_aborts: StoredAborts,
     epochs: Epochs,
     has_damaged_epochs: bool,
     unconfirmed_epoch: Option<UnconfirmedEpoch>,
@@ -226,6 +231,7 @@ impl<'a> Opening<'a> {
             source,
             unfinished_txn_indexes: contents.unfinished_txn_indexes.clone(),
             aborted: AbortedIndex::default(),
+            stored_aborts: StoredAborts::default(),
             epochs,
             has_damaged_epochs,
             unconfirmed_epoch: None,
@@ -292,6 +298,7 @@ impl<'a> Opening<'a> {
             self.source;
         let mut transactions = Transactions::default();
         transactions.aborted = self.aborted;
+        transactions.stored = self.stored_aborts;
         let parts = Parts {
             disk,
             dir,
@@ -361,8 +368,37 @@ impl<'a> Opening<'a> {
                 || holes.iter().any(|hole| hole.offsets.contains(base))
                 || *base < gaps_end
         };
-        self.aborted = load_indexes(&**disk, dir, &Vec::from_iter(txn_indexes.iter().copied().filter(is_current)))?;
+        let mut resident: BTreeSet<Offset> = txn_indexes.iter().copied().filter(is_current).collect();
+
+        let mut blocks = Vec::new();
+        for offsets in self.segments_to_summarize(&resident) {
+            // An irregular file is loaded, which sorts its entries.
+            if let Some(summary) = Block::scan(&**disk, dir, offsets.clone())? {
+                blocks.extend(summary);
+                resident.remove(&offsets.start);
+            }
+        }
+        self.stored_aborts.insert(blocks);
+        self.aborted = load_indexes(&**disk, dir, &Vec::from_iter(resident))?;
         Ok(())
+    }
+
+    /// The offsets of each `indexed` segment whose aborts stay in their file: see `transaction/unload.rs`.
+    fn segments_to_summarize(&self, indexed: &BTreeSet<Offset>) -> Vec<Range<Offset>> {
+        let Source { disk, dir, segments, holes, .. } = &self.source;
+        if !holes.is_empty() {
+            return Vec::new();
+        }
+
+        // Recovery replaces the entries of the segments that it walks, and the extent's checksum may end within one.
+        let limit = segments[self.first_walked()].base_offset;
+        let limit = self.recovery.extent.map_or(limit, |extent| extent.end.min(limit));
+        let closed = segments.windows(2).map(|pair| pair[0].base_offset..pair[1].base_offset);
+        let closed: Vec<_> = closed.filter(|it| it.end <= limit && indexed.contains(&it.start)).collect();
+
+        let sizes = closed.iter().filter_map(|it| disk.file_len(&name::path(dir, it.start, name::TXN_INDEX)).ok());
+        let bytes: u64 = sizes.sum();
+        if bytes > (CLOSED_ENTRIES_MAX * ENTRY_BYTES) as u64 { closed } else { Vec::new() }
     }
 
     /// A derivation that has read nothing yet.

@@ -13,7 +13,7 @@ use crate::error::{Context, DiskError, LogError};
 use crate::files::leader_epochs::Epochs;
 use crate::files::name;
 use crate::integrity::extent::Extent;
-use crate::transaction::{encode, mark_unfinished};
+use crate::transaction::{encode, load_indexes, mark_unfinished};
 
 impl Opening<'_> {
     /// Compares both with the extent, and rebuilds what it does not confirm. `walked` are the batches that recovery
@@ -71,7 +71,8 @@ impl Opening<'_> {
         // missing only now has changed none, and is no reason to read the whole log.
         let is_newly_damaged = self.listed.holes.is_empty() && !holes.is_empty();
         let confirms = |extent: Extent| {
-            extent.confirms_aborted(&self.aborted, segments) && (is_newly_damaged || extent.has_same_segments(segments))
+            extent.confirms_aborted(&self.aborted, &self.stored_aborts, segments)
+                && (is_newly_damaged || extent.has_same_segments(segments))
         };
         !self.unfinished_txn_indexes.is_empty() || !self.recovery.extent.is_none_or(confirms)
     }
@@ -103,7 +104,7 @@ impl Opening<'_> {
     /// Followers of release 2ddb31d copied abort markers without writing `.txnindex` files. This completes those of the
     /// segments below `end`, durably, before a new snapshot says that they are complete.
     pub(super) fn complete_txn_indexes(&mut self, end: Offset) -> Result<(), LogError> {
-        for (path, content) in self.adopt_aborted(&self.replay_to(end, true)?) {
+        for (path, content) in self.adopt_aborted(&self.replay_to(end, true)?)? {
             self.source.disk.replace(&path, &content).context("replace", &path)?;
         }
         Ok(())
@@ -121,7 +122,7 @@ impl Opening<'_> {
     /// A replacement that finds no space leaves its temporary file. That makes the next start try again, although the
     /// full disk may have removed the extent by then.
     fn replace_aborted(&mut self, replayed: &Derivation) -> Result<(), DiskError> {
-        let changed = self.adopt_aborted(replayed);
+        let changed = self.adopt_aborted(replayed)?;
         for (path, content) in &changed {
             if !content.is_empty() {
                 // Without that file nothing would remember the lost aborts, so the log waits until the disk takes it.
@@ -141,7 +142,13 @@ impl Opening<'_> {
     }
 
     /// Takes over the aborts that were replayed. Returns the `.txnindex` files that change, with their contents.
-    fn adopt_aborted(&mut self, replayed: &Derivation) -> Vec<(PathBuf, Vec<u8>)> {
+    fn adopt_aborted(&mut self, replayed: &Derivation) -> Result<Vec<(PathBuf, Vec<u8>)>, DiskError> {
+        let stored = self.stored_aborts.segments_below(replayed.end);
+        if !stored.is_empty() {
+            self.aborted.complete(load_indexes(&*self.source.disk, &self.source.dir, &stored)?.all());
+            self.stored_aborts.remove(Offset::ZERO..replayed.end);
+        }
+
         let mut bases: Vec<Offset> = self.source.segments.iter().map(|segment| segment.base_offset).collect();
         bases.push(name::OFFSET_MAX);
         self.aborted.remove(Offset::ZERO..bases[0]);
@@ -156,7 +163,7 @@ impl Opening<'_> {
                 changed.push((name::path(&self.source.dir, pair[0], name::TXN_INDEX), content));
             }
         }
-        changed
+        Ok(changed)
     }
 
     fn replace_epochs(&mut self, derived: DerivedEpochs, was_doubted: bool) -> Result<(), DiskError> {

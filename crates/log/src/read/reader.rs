@@ -386,7 +386,8 @@ impl LogReader {
     pub fn index_bytes(&self) -> usize {
         const SEGMENT_BYTES: usize = 1024;
         let view = self.view.read();
-        view.segments.len() * SEGMENT_BYTES + size_of_val(view.transactions.aborted.all())
+        let aborts_bytes = size_of_val(view.transactions.aborted.all()) + view.transactions.stored.memory_bytes();
+        view.segments.len() * SEGMENT_BYTES + aborts_bytes
     }
 
     /// Whether a producer's batch was appended before.

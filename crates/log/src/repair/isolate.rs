@@ -275,6 +275,7 @@ impl Log {
     }
 
     fn split(&mut self, plan: &RepairPlan, base: Offset) -> Result<(), LogError> {
+        self.load_aborts(Offset::ZERO..name::OFFSET_MAX)?;
         let (disk, path) = (Arc::clone(self.disk()), name::path(self.dir(), base, name::LOG));
         let dir = HeldDir::open(&*disk, self.dir())?;
         if disk.file_len(&path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {

@@ -33,6 +33,7 @@ impl Log {
         }
         self.sync_now()?;
         self.discard_checkpoint()?;
+        self.load_aborts(Offset::ZERO..name::OFFSET_MAX)?;
         let (mut file, mut epochs) = {
             let view = self.reader.view.read();
             (view.holes_file(), view.epochs.clone())
@@ -100,6 +101,7 @@ impl Log {
         }
         check_room(&*disk, self.dir(), self.config.disk_reserve_bytes, 0, bytes)?;
         self.discard_checkpoint()?;
+        self.load_aborts(Offset::ZERO..name::OFFSET_MAX)?;
         let (dir, mut file) = (Arc::clone(self.dir()), self.reader.view.read().holes_file());
         file.insert(Hole::at(start..end));
         let mut writer =

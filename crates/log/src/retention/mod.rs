@@ -286,7 +286,7 @@ impl Log {
             if count > 0 {
                 view.forget_holes_below(first);
             }
-            view.transactions.aborted.remove(Offset::ZERO..first);
+            view.transactions.remove_aborts_below(first);
             let (log_start, local_start) = (view.log_start, view.local_start());
             view.set_high_watermark_at_least(local_start);
             self.dirty.epochs_changed |= view.epochs.truncate_start(log_start);

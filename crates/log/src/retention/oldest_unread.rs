@@ -28,10 +28,10 @@ pub struct FirstRecord {
 }
 
 impl FirstRecord {
-    /// False once its segment was compacted or deleted, or its transaction aborted.
+    /// False once its segment was compacted or deleted, or its transaction aborted, and if that cannot be read now.
     pub fn is_current(&self, reader: &LogReader) -> bool {
         self.segment.upgrade().is_some_and(|segment| !segment.is_retired())
-            && !self.transaction.is_some_and(|producer_id| reader.is_aborted(producer_id, self.offset))
+            && !self.transaction.is_some_and(|producer_id| reader.is_aborted(producer_id, self.offset).unwrap_or(true))
     }
 
     fn new(segment: &Arc<Segment>, header: &BatchHeader, offset: Offset, timestamp: Option<i64>) -> FirstRecord {
@@ -63,7 +63,7 @@ impl LogReader {
         if let Some((header, segment)) = recent.zip(segments.first())
             && is_dense(&header)
             && (header.base_offset..offsets.end).contains(&offset)
-            && !is_aborted(self, &header)
+            && !is_aborted(self, &header)?
         {
             return Ok(Some(FirstRecord::new(segment, &header, offset, timestamp_of(&header))));
         }
@@ -129,7 +129,7 @@ pub(crate) fn visit_records(
                 Step::Batch(_) | Step::End => break,
                 Step::Bad(source) => return Err(corrupt(source)),
             };
-            let is_done = if header.attributes.is_control() || is_aborted(reader, &header) {
+            let is_done = if header.attributes.is_control() || is_aborted(reader, &header)? {
                 false
             } else if is_dense(&header) {
                 stops(&header, header.base_offset, header.next_offset(), timestamp_of(&header))
@@ -153,8 +153,8 @@ pub(crate) fn visit_records(
     Ok(())
 }
 
-fn is_aborted(reader: &LogReader, header: &BatchHeader) -> bool {
-    header.attributes.is_transactional() && reader.is_aborted(header.producer_id, header.base_offset)
+fn is_aborted(reader: &LogReader, header: &BatchHeader) -> Result<bool, ReadError> {
+    Ok(header.attributes.is_transactional() && reader.is_aborted(header.producer_id, header.base_offset)?)
 }
 
 /// Whether a consumer gets a record at every offset of the batch.

@@ -22,7 +22,7 @@ impl LogReader {
             !header.attributes.is_transactional()
                 || header.attributes.is_control()
                 || (header.base_offset < self.last_stable_offset()
-                    && !self.is_aborted(header.producer_id, header.base_offset))
+                    && matches!(self.is_aborted(header.producer_id, header.base_offset), Ok(false)))
         };
         self.compare_file(disk, path, is_delivered).unwrap_or(false)
     }

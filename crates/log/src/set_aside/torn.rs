@@ -37,12 +37,16 @@ impl Log {
             return Ok(Vec::new());
         }
         let still_open: Vec<_> = self.reader.producers.lock().open_offsets().collect();
-        let is_committed = |open: &OpenTransaction| {
-            !still_open.contains(&(open.first_offset, open.producer_id))
-                && !self.reader.is_aborted(open.producer_id, open.first_offset)
-        };
         let before = self.reader.derive(self.reader.source(WallMillis(0))?, end)?.producers;
-        Ok(before.open_transactions(false).filter(is_committed).collect())
+
+        let mut committed = Vec::new();
+        for open in before.open_transactions(false) {
+            let has_ended = !still_open.contains(&(open.first_offset, open.producer_id));
+            if has_ended && !self.reader.is_aborted(open.producer_id, open.first_offset)? {
+                committed.push(open);
+            }
+        }
+        Ok(committed)
     }
 
     /// The batches of these transactions below `end`, one read at a time.

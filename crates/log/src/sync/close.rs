@@ -83,8 +83,10 @@ impl Log {
     }
 
     /// Closes files that nobody has used since the last call, and drops the caches of a log that was not
-    /// written to. Also ages the trust in cached ranges. For a timer of ten seconds.
+    /// written to. Also ages the trust in cached ranges, and unloads the aborts of closed segments. For a timer of ten seconds.
     pub fn close_idle(&mut self) {
+        self.unload_aborts();
+
         let view = self.reader.view.read();
         let segments = view.segments.clone();
         drop(view);

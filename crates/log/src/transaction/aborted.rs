@@ -1,4 +1,4 @@
-//! The aborted transactions of a log, in memory.
+//! The aborted transactions that a log has in memory.
 
 use std::ops::Range;
 
@@ -96,11 +96,11 @@ impl AbortedIndex {
     }
 
     /// The transactions that have a record or their marker in `offsets`, or span them.
-    pub(crate) fn overlapping(&self, offsets: Range<Offset>) -> Vec<AbortedTransaction> {
+    pub(crate) fn overlapping(&self, offsets: &Range<Offset>) -> Vec<IndexEntry> {
         let mut found = Vec::new();
         for entry in self.get(offsets.start..Offset(i64::MAX)) {
             if entry.transaction.first_offset < offsets.end {
-                found.push(entry.transaction);
+                found.push(*entry);
             }
             if entry.last_stable >= offsets.end {
                 break;

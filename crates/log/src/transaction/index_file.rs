@@ -17,7 +17,7 @@ use super::{AbortedIndex, AbortedTransaction, IndexEntry};
 use crate::error::{Context, DiskError};
 use crate::files::name;
 
-const ENTRY_BYTES: usize = 34;
+pub(crate) const ENTRY_BYTES: usize = 34;
 /// Largest file that is read: a segment of 2 GiB with nothing but aborted transactions has less (bytes).
 const FILE_BYTES_MAX: usize = 512 * 1024 * 1024;
 

@@ -12,7 +12,10 @@
 
 mod aborted;
 mod index_file;
+mod lookup;
 mod read;
+mod stored;
+mod unload;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -21,7 +24,10 @@ use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis};
 
 pub use aborted::AbortedTransaction;
 pub(crate) use aborted::{AbortedIndex, IndexEntry};
-pub(crate) use index_file::{decode, encode, load_indexes, mark_unfinished, read_index, save_index};
+pub(crate) use index_file::{ENTRY_BYTES, decode, encode, load_indexes, mark_unfinished, read_index, save_index};
+pub(crate) use lookup::{AbortLookup, Overlapping};
+pub(crate) use stored::{Block, StoredAborts};
+pub(crate) use unload::{ACTIVE_ENTRIES_MAX, CLOSED_ENTRIES_MAX};
 
 /// A transaction without a marker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,7 +60,10 @@ pub(crate) struct Transactions {
     /// From the first record to the marker, of transactions whose markers may not be committed. Both ends ascend: a transaction that
     /// lies within a later one is left out.
     unreplicated: VecDeque<Range<Offset>>,
+    /// The aborts that are resident in memory.
     pub(crate) aborted: AbortedIndex,
+    /// The other aborts: see `unload.rs`.
+    pub(crate) stored: StoredAborts,
 }
 
 impl Transactions {
@@ -107,13 +116,15 @@ impl Transactions {
         self.unreplicated.iter().cloned().collect()
     }
 
-    /// The aborted transactions that overlap `range`, by first offset.
-    pub(crate) fn aborted_in(&self, range: Range<Offset>) -> Vec<AbortedTransaction> {
-        let overlaps = |found: &AbortedTransaction| found.last_offset >= range.start && found.first_offset < range.end;
-        let mut aborted = self.aborted.overlapping(range.clone());
-        aborted.extend(self.abandoned.iter().copied().filter(overlaps));
-        aborted.sort_by_key(|transaction| transaction.first_offset);
-        aborted
+    /// Forgets the aborts of the segments below `end`.
+    pub(crate) fn remove_aborts_below(&mut self, end: Offset) {
+        self.aborted.remove(Offset::ZERO..end);
+        self.stored.remove(Offset::ZERO..end);
+    }
+
+    /// Changes whenever aborts are removed, or move between memory and their files.
+    fn removals(&self) -> u64 {
+        self.aborted.removals() + self.stored.removals()
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stream_types::{Offset, ProducerId};
 
 use super::{AbortedTransaction, OpenTransaction};
-use crate::error::{Context, ReadError};
+use crate::error::{Context, DiskError, ReadError};
 use crate::read::reader::{LogReader, ReadBound};
 use crate::read::{LogSlice, SlicePart};
 use crate::segment::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
@@ -19,30 +19,39 @@ impl LogReader {
         min_one: bool,
     ) -> Result<(LogSlice, Vec<AbortedTransaction>), ReadError> {
         loop {
-            let removals = self.view.read().transactions.aborted.removals();
+            let removals = self.view.read().transactions.removals();
             let slice = self.read(offset, max_bytes, ReadBound::LastStable, min_one)?;
             if slice.is_empty() {
                 return Ok((slice, Vec::new()));
             }
+
             let has_aborts = self.view.read().transactions.has_aborted_from(offset);
-            let end = if has_aborts { self.end_of(&slice, offset)? } else { offset };
-            let view = self.view.read();
+            let aborted =
+                if has_aborts { self.aborted_between(offset, self.end_of(&slice, offset)?)? } else { Vec::new() };
+
             // Otherwise retention or compaction may have removed the entries of records that were just read.
-            if view.transactions.aborted.removals() == removals {
-                let aborted = if has_aborts { view.transactions.aborted_in(offset..end) } else { Vec::new() };
+            if self.view.read().transactions.removals() == removals {
                 return Ok((slice, aborted));
             }
         }
     }
 
-    /// The aborted transactions that overlap the offsets `from..end`, by first offset.
-    pub fn aborted_between(&self, from: Offset, end: Offset) -> Vec<AbortedTransaction> {
-        self.view.read().transactions.aborted_in(from..end)
+    /// The aborted transactions that overlap the offsets `from..end`, by first offset. May read the disk.
+    pub fn aborted_between(&self, from: Offset, end: Offset) -> Result<Vec<AbortedTransaction>, ReadError> {
+        match self.find_aborts(from..end) {
+            Ok(found) => Ok(found.transactions()),
+            Err(error) => {
+                // A deleted topic has no files.
+                self.check_readable(&self.view.read())?;
+                Err(error.into())
+            }
+        }
     }
 
-    /// Whether the transactional record that this producer has at `offset` is aborted.
-    pub(crate) fn is_aborted(&self, producer_id: ProducerId, offset: Offset) -> bool {
-        self.aborted_between(offset, offset.plus(1)).iter().any(|aborted| aborted.producer_id == producer_id)
+    /// Whether the transactional record that this producer has at `offset` is aborted. May read the disk.
+    pub(crate) fn is_aborted(&self, producer_id: ProducerId, offset: Offset) -> Result<bool, DiskError> {
+        let aborted = self.find_aborts(offset..offset.plus(1))?.transactions();
+        Ok(aborted.iter().any(|aborted| aborted.producer_id == producer_id))
     }
 
     /// The open transaction that holds back the last stable offset.
@@ -85,6 +94,8 @@ impl LogReader {
 
 impl super::Transactions {
     fn has_aborted_from(&self, offset: Offset) -> bool {
-        !self.abandoned.is_empty() || !self.aborted.get(offset..Offset(i64::MAX)).is_empty()
+        !self.abandoned.is_empty()
+            || !self.aborted.get(offset..Offset(i64::MAX)).is_empty()
+            || self.stored.has_marker_from(offset)
     }
 }

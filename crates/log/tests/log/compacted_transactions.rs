@@ -64,7 +64,7 @@ fn records_go_first_then_their_markers_and_index_entries() {
     assert!(log.expire(now(200), Offset(0)).expect("expires").is_empty());
     [300, 400].into_iter().for_each(|time| compact_all(&mut log, &mut first_dirty, time));
     assert_eq!((markers(&log), has_txn_index(&disk)), (vec![4], false));
-    assert_eq!(log.reader().aborted_between(Offset(0), Offset(100)), []);
+    assert_eq!(log.reader().aborted_between(Offset(0), Offset(100)).expect("readable"), []);
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod repair;
 mod restore_point;
 mod segment_checkpoint;
 mod set_aside;
+mod stored_aborts;
 mod support;
 mod tiered;
 mod transactions;

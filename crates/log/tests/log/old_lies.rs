@@ -201,6 +201,7 @@ fn a_transaction_that_nobody_ends_holds_up_no_reader() {
         // It counts as aborted: who reads committed records only is told to leave it out.
         let aborted: Vec<_> = reader
             .aborted_between(Offset(0), Offset(5))
+            .expect("readable")
             .iter()
             .map(|gone| (gone.first_offset, gone.last_offset))
             .collect();

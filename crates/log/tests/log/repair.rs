@@ -259,7 +259,7 @@ fn without_any_index_a_hole_shows_no_aborted_record() {
             let Ok((slice, aborted)) = reader.read_committed(offset, 1, true) else { continue };
             let Some(Ok(batch)) = BatchIter::new(slice.to_bytes().expect("reads")).next() else { continue };
             let is_in = |aborted: &[AbortedTransaction]| aborted.iter().any(|it| it.contains(batch.header()));
-            let is_aborted = is_in(&intact_reader.aborted_between(offset, offset.plus(1)));
+            let is_aborted = is_in(&intact_reader.aborted_between(offset, offset.plus(1)).expect("readable"));
             let is_right = is_in(&aborted) == is_aborted || batch.header().attributes.is_control();
             assert!(is_right, "seed {seed}: offset {offset} is aborted: {is_aborted}; {:?}", reader.holes());
         }

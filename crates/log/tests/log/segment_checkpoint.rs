@@ -128,7 +128,7 @@ impl Node {
         let end = reader.log_end();
         let epochs: Vec<_> = (0..=self.epoch).map(|epoch| reader.epoch_end_offset(LeaderEpoch(epoch))).collect();
         reader.set_high_watermark(self.recovery.recovery_point);
-        let transactions = (reader.last_stable_offset(), reader.aborted_between(Offset::ZERO, end));
+        let transactions = (reader.last_stable_offset(), reader.aborted_between(Offset::ZERO, end).expect("readable"));
         let latest = reader.max_timestamp(ReadBound::LogEnd);
         let seen = (end, epochs, transactions, reader.active_producers(), latest, log.take_rebuilt(), log.cut_off());
         let mut state = vec![(format!("{seen:?}"), Vec::new())];

@@ -380,7 +380,7 @@ impl From<FillError> for Failure {
 impl From<CompactionError> for Failure {
     fn from(error: CompactionError) -> Failure {
         match error {
-            CompactionError::Disk(error) => error.into(),
+            CompactionError::Disk(error) | CompactionError::TransactionIndex(error) => error.into(),
             other => Failure::Damage(other.to_string()),
         }
     }

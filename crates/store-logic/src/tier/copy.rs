@@ -121,7 +121,7 @@ impl SegmentCopy {
         let SegmentCopy { id, size, max_timestamp, .. } = self;
         assert!(self.next_offset >= id.end, "every batch was read");
 
-        self.index.aborted = self.log.aborted_between(id.base, id.end);
+        self.index.aborted = self.log.aborted_between(id.base, id.end)?;
         let last_epoch = self.log.epoch_of(id.end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
         let state = self.log.state_at(id.end, now)?;
 
