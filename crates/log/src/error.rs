@@ -248,6 +248,19 @@ pub enum AppendError {
         /// The batch's base sequence.
         found: Sequence,
     },
+    /// The batch has the sequences of an earlier one, and other keys or values.
+    #[error(
+        "producer {producer_id}: sequence {found} was used for other records, at offset {original}; KafkaJS reuses sequences \
+         after a failed send, and then needs a new producer"
+    )]
+    NotARetry {
+        /// The producer.
+        producer_id: ProducerId,
+        /// The batch's base sequence.
+        found: Sequence,
+        /// The first offset of the earlier batch.
+        original: Offset,
+    },
     /// A transactional batch has a sequence of a transaction that has ended, so it is no retry.
     #[error(
         "producer {producer_id} epoch {producer_epoch}: sequence {found} belongs to a transaction that has ended; \

@@ -153,6 +153,7 @@ impl Gaps {
             // Each is named, so that a new retriable error cannot end up here unnoticed.
             Refusal::Log(
                 AppendError::OutOfOrderSequence { .. }
+                | AppendError::NotARetry { .. }
                 | AppendError::SequenceReused { .. }
                 | AppendError::InvalidProducerEpoch { .. }
                 | AppendError::CoordinatorFenced { .. }

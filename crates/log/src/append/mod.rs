@@ -4,6 +4,7 @@
 
 pub(crate) mod mirror;
 pub(crate) mod remove_records;
+mod retry;
 pub(crate) mod roll;
 mod stamp_dead_letters;
 pub(crate) mod validate;
@@ -270,6 +271,7 @@ impl Log {
         if origin == AppendOrigin::Client
             && let Verdict::Duplicate(first) = self.reader.check_producer(&header, guard)?
         {
+            self.reader.check_retry(&batch, &first, &group.batches)?;
             return Ok(Appended {
                 first_offset: first.base_offset,
                 last_offset: first.last_offset(),

@@ -390,7 +390,7 @@ impl LogReader {
         view.segments.len() * SEGMENT_BYTES + aborts_bytes
     }
 
-    /// Whether a producer's batch was appended before.
+    /// Whether a batch with these sequences was appended before. [`LogReader::is_retry`] compares the records too.
     pub fn is_repeat(&self, header: &BatchHeader) -> bool {
         matches!(self.check_producer(header, None), Ok(Verdict::Duplicate(_)))
     }

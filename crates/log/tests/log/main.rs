@@ -20,6 +20,7 @@ mod own_process;
 mod producer_budget;
 mod repair;
 mod restore_point;
+mod retries;
 mod segment_checkpoint;
 mod set_aside;
 mod stored_aborts;

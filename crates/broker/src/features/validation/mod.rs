@@ -17,6 +17,7 @@ use stream_client::LetterWriter;
 use stream_codec::batch::BatchBuilder;
 use stream_log::{BatchIds, CheckedBatch};
 use stream_metadata::image::SCHEMAS_TOPIC;
+use stream_partition::Refusal;
 use stream_schema::Named;
 use stream_types::{ErrorCode, Monotonic, PartitionIndex, WallMillis};
 
@@ -169,7 +170,12 @@ impl Validation {
         };
         let now = self.context.clock.wall();
         // What was stored before is answered as then. Nothing else can be told yet: batches before this one may still be on their way.
-        let is_new = !partition.reader().is_some_and(|reader| reader.is_repeat(batch.header()));
+        // The log would compare only the valid records, so the invalid ones of a false retry could vanish without a dead letter.
+        let is_new = match partition.reader().map_or(Ok(false), |reader| reader.is_retry(&batch)) {
+            Ok(is_retry) => !is_retry,
+            Err(error) if moves_away => return Verdict::Refuse(partition.outcome_of(&Refusal::Log(error))),
+            Err(_) => true,
+        };
         let stamp = dead_letter_stamps::stamp(&self.context.image(), &LetterWriter::Broker);
         let letters = || {
             if is_new {

@@ -49,7 +49,9 @@ fn explain(error: ErrorCode) -> Option<&'static str> {
         ErrorCode::TransactionalIdAuthorizationFailed => "the user may not use its transactional id",
         ErrorCode::UnknownTopicOrPartition => "the topic or partition does not exist",
         ErrorCode::KafkaStorageError => "a log directory is full or has failed",
-        ErrorCode::OutOfOrderSequenceNumber => "an earlier batch of the producer is missing",
+        ErrorCode::OutOfOrderSequenceNumber => {
+            "an earlier batch of the producer is missing, or it reuses a sequence, after which KafkaJS needs a new producer"
+        }
         _ => return None,
     })
 }

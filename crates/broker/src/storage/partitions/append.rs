@@ -131,6 +131,10 @@ impl Partition {
                 if refusal.is_no_space() {
                     tracing::error!(partition = %self.id, "cannot write records to this partition's log: {error}");
                 }
+                // KafkaJS shows its user only the error code.
+                if matches!(error, AppendError::NotARetry { .. }) {
+                    tracing::warn!(partition = %self.id, "refused a batch that is no retry: {error}");
+                }
                 let is_held = matches!(error, AppendError::SequencesUnknown { .. });
                 AppendOutcome { is_held, ..AppendOutcome::refused(error_map::append_error(error), error.to_string()) }
             }

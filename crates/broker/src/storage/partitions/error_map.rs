@@ -17,7 +17,7 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
         | AppendError::LostTail { .. }
         | AppendError::SequencesUnknown { .. }
         | AppendError::TooManyProducers => ErrorCode::KafkaStorageError,
-        AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
+        AppendError::OutOfOrderSequence { .. } | AppendError::NotARetry { .. } => ErrorCode::OutOfOrderSequenceNumber,
         // librdkafka then aborts and takes a new epoch. OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal to it.
         AppendError::SequenceReused { .. } => ErrorCode::UnknownProducerId,
         AppendError::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
