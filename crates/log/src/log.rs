@@ -229,6 +229,7 @@ impl Log {
             synced_limit: crate::files::name::OFFSET_MAX,
             generation: 0,
             compactions: 0,
+            empty_batches_end: parts.log_end,
             ends: VecDeque::new(),
             tail: Tail::new(config.tail_cache_bytes_max),
             epochs: parts.epochs,

@@ -262,6 +262,9 @@ impl Log {
         let mut view = self.reader.view.write();
         for Placed { header, .. } in &group.batches {
             self.dirty.epochs_changed |= view.epochs.assign(header.partition_leader_epoch, header.base_offset);
+            if header.record_count == 0 {
+                view.empty_batches_end = view.empty_batches_end.max(header.next_offset());
+            }
         }
         view.advance_end(end);
         if let Some(open_transactions) = open_transactions {

@@ -1,5 +1,5 @@
-//! Runs of batches that had only repeats or dead letters. A consumer that is not sent them stays before them,
-//! and must not have them read again each time.
+//! Batches without records, which deduplication, validation, compaction and an accepted loss leave. A consumer that is not sent them
+//! stays before a run of them, and must not have it read again each time.
 
 use std::ops::Range;
 
@@ -13,6 +13,12 @@ impl LogReader {
     /// Whether this replica deduplicates, or once did.
     pub fn has_deduplicated(&self) -> bool {
         self.dedup.get().is_some()
+    }
+
+    /// Whether a read from `offset` may have found an empty batch. Ask after the read: it is known before a batch is visible.
+    pub fn may_have_empty_batches(&self, offset: Offset) -> bool {
+        let view = self.view.read();
+        offset < view.empty_batches_end.max(view.local_start())
     }
 
     /// Remembers committed offsets that had no record in this [`LogReader::generation`].

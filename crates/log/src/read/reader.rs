@@ -81,6 +81,8 @@ pub(crate) struct View {
     pub(crate) generation: u64,
     /// See [`LogReader::compactions`].
     pub(crate) compactions: u64,
+    /// This process has appended every batch from here on, and each has a record.
+    pub(crate) empty_batches_end: Offset,
     /// Ends of appends above the high watermark, oldest first.
     pub(crate) ends: VecDeque<Place>,
     pub(crate) tail: Tail,
@@ -222,9 +224,10 @@ impl View {
         self.ends.push_back(place);
     }
 
-    /// Forgets what stands where in all but the active segment, because segments were replaced.
+    /// Forgets the positions and the contents of all but the active segment, because segments were replaced.
     pub(crate) fn forget_places(&mut self) {
         let active = self.end.segment;
+        self.empty_batches_end = self.empty_batches_end.max(active);
         if matches!(self.high_watermark, Mark::Known(place) if place.segment != active) {
             self.high_watermark = Mark::Offset(self.high_watermark.offset());
         }

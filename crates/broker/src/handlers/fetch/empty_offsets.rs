@@ -2,9 +2,8 @@
 //!
 //! - Retention that waits for groups deletes the markers and repeats behind a committed offset. A Fetch there continues at the log
 //!   start: after OFFSET_OUT_OF_RANGE, `auto.offset.reset=latest` would skip the records that were held.
-//! - Up to version 11, a consumer gets no empty batches of a partition that deduplicates or diverts dead letters. kafka-go panics at two
-//!   in a row, and KafkaJS never passes a response that has nothing else. Version 11 gets the one that ends the log,
-//!   or librdkafka would not reach the end.
+//! - Up to version 11, a consumer gets no empty batches. kafka-go panics at two in a row, and KafkaJS never passes a response that
+//!   has nothing else. Version 11 gets the one that ends the log, or librdkafka would not reach the end.
 
 use std::io::ErrorKind;
 
@@ -37,8 +36,7 @@ impl FetchPlan {
     ) -> Result<Read, ReadFailure> {
         let read_at = |offset| self.read_at(broker, partition, reader, offset, limits);
         let version = self.responder.version;
-        let leaves_empty_batches = || reader.has_deduplicated() || partition.diverts_invalid_records();
-        if version > VERSION_WITH_LAST_EMPTY_BATCH || self.follower.is_some() || !leaves_empty_batches() {
+        if version > VERSION_WITH_LAST_EMPTY_BATCH || self.follower.is_some() {
             return read_at(offset);
         }
         let (read, skipped_to) = without_empty_batches(reader, offset, read_at)?;
@@ -102,6 +100,10 @@ fn without_empty_batches(
     let mut offset = reader.end_of_empty_run(from);
     loop {
         let mut read = read_at(offset)?;
+        if !reader.may_have_empty_batches(offset) {
+            return Ok((read, offset));
+        }
+
         let Some(mut batches) = intact_batches_with_empty(&read.slice)? else { return Ok((read, offset)) };
         offset = batches.last().map_or(offset, |last| last.header().next_offset());
         (skipped_bytes, reads) = (skipped_bytes + read.slice.len, reads + 1);
@@ -119,6 +121,13 @@ fn without_empty_batches(
 
 /// The whole batches, if one is empty. What is damaged is left to the verification of the response.
 fn intact_batches_with_empty(slice: &LogSlice) -> Result<Option<Vec<Batch>>, ReadFailure> {
+    // The headers first, so that ordinary records are not copied, and are still sent from their file.
+    match slice.headers(Offset::ZERO, u64::MAX) {
+        Ok(headers) if headers.iter().any(|header| header.record_count == 0) => {}
+        Err(error) if error.kind() == ErrorKind::WouldBlock => return Err(ReadFailure::WouldWait),
+        _ => return Ok(None),
+    }
+
     let batches = match slice.to_bytes() {
         Ok(bytes) => BatchIter::new(bytes).collect::<Result<Vec<_>, _>>().ok(),
         Err(error) if error.kind() == ErrorKind::WouldBlock => return Err(ReadFailure::WouldWait),

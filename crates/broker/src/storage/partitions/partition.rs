@@ -204,11 +204,6 @@ impl Partition {
         self.validation.load_full()
     }
 
-    /// Whether `hanzo.validation` is `dead_letter`.
-    pub(crate) fn diverts_invalid_records(&self) -> bool {
-        self.validation.load().as_ref().is_some_and(|rules| rules.moves_away)
-    }
-
     /// The largest batch that the log takes (bytes).
     pub(crate) fn segment_bytes_max(&self) -> usize {
         usize::try_from(self.segment_bytes_max.load(Memory::Relaxed)).unwrap_or(usize::MAX)
