@@ -1,6 +1,7 @@
 //! One node: how it starts and stops, and what it does with committed metadata. It alone knows all other modules.
 
 mod alter_partition;
+mod bind_addresses;
 mod capture_process;
 mod check;
 mod cluster;

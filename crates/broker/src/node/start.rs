@@ -25,7 +25,7 @@ use super::publish::Publisher;
 use super::serve::Unserved;
 use super::startup_retry::StartupRetry;
 use super::{Node, NodeError, NodeFuture};
-use super::{cluster, founding, load_acls, owned_store};
+use super::{bind_addresses, cluster, founding, load_acls, owned_store};
 use crate::broker::{Broker, ProducerIds};
 use crate::clock::{self, Clock};
 use crate::context::{Context, Metadata, Permits};
@@ -362,7 +362,7 @@ async fn bind_all(
             is_controller,
             is_inter_broker: config.listeners.len() > 1 && listener.name == config.inter_broker_listener_name,
         });
-        let addresses = listener.endpoint.bind_addresses();
+        let addresses = bind_addresses::of(config, listener).await;
         let bind = async || {
             let listening = net::bind(Arc::clone(&info), &addresses, config.network.listen_backlog);
             listening.map_err(|error| ListenError::new(listener, error))
