@@ -18,7 +18,8 @@ from lib.broker import HanzoStream, release_binary, wait_for
 
 DAY_MS = 86_400_000
 KAFKAS = {"log.retention.hours": "8760"}
-EAGER = {"log.retention.check.interval.ms": "100"}
+# Kafka has only just written its old records, so they would stay for a day.
+EAGER = {"log.retention.check.interval.ms": "100", "hanzo.retention.grace.ms": "0"}
 
 
 @pytest.fixture(scope="module")

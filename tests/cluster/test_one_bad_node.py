@@ -24,6 +24,7 @@ RECORDS = range(1000)
 def cluster(own_cluster):
     """Not started yet."""
     settings = {**SETTINGS, "log.retention.check.interval.ms": "100", "auto.leader.rebalance.enable": "false"}
+    settings["hanzo.retention.grace.ms"] = "0"
     # A busy test machine must not move leaders.
     return own_cluster(settings=settings | {"broker.session.timeout.ms": "60000"}, kind=lambda _: WithVariables)
 

@@ -69,6 +69,7 @@ def started(request, tmp_path_factory):
         "hanzo.disk.priority.headroom.bytes": str(HEADROOM),
         "hanzo.disk.reserve.bytes": str(RESERVE),
         "hanzo.journal.bytes": "0",
+        "hanzo.retention.grace.ms": "0",
         "log.retention.check.interval.ms": "200",
         "offsets.topic.num.partitions": "1",
         "auto.leader.rebalance.enable": "false",

@@ -23,6 +23,7 @@ from lib.tiered import first_local_offset
 
 BROKER_SETTINGS = {
     "share.coordinator.state.topic.num.partitions": "1",
+    "hanzo.retention.grace.ms": "0",
     "log.retention.check.interval.ms": "200",
     "offsets.retention.check.interval.ms": "200",
     "transaction.state.log.num.partitions": "1",

@@ -19,6 +19,7 @@ from lib.quorum import digests, new_producer_id, offline
 from lib.router import Partition
 
 SETTINGS = {"log.retention.check.interval.ms": "100", "log.cleaner.backoff.ms": "100", "offsets.topic.num.partitions": "2"}
+SETTINGS |= {"hanzo.retention.grace.ms": "0"}
 VALUES = [b"%d" % number for number in range(5)]
 HOUR_MS = 3_600_000
 ACKNOWLEDGE = ("configs", "alter", "--all-brokers", "--delete", "hanzo.deletion.suspended")

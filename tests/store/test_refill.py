@@ -120,6 +120,8 @@ def test_retention_deletes_the_old_records_of_a_restored_quiet_topic(node):
     lose_volume(node.brokers[1])
 
     run(node.brokers[1], "restore", "--force")
+    # The restored files are new, so their expired records would stay for a day.
+    node.brokers[1].settings["hanzo.retention.grace.ms"] = "0"
     assert len([file for disk in node.brokers[1].log_dirs for file in disk.glob("orders-0/*.log")]) == 5
     node.start()
     node.command("topics", "alter", "orders", "--config", f"retention.ms={3 * DAY_MS}")

@@ -97,6 +97,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.rest.fail.uncommitted",
     "hanzo.rest.listener",
     "hanzo.rest.queues",
+    "hanzo.retention.grace.ms",
     "hanzo.scrub.bytes.per.second",
     "hanzo.set.aside.max.bytes",
     "hanzo.start.wait.ms",

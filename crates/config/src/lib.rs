@@ -236,6 +236,8 @@ pub struct QuotaSettings {
 pub struct LogSettings {
     /// `log.retention.check.interval.ms`, or `producer.id.expiration.check.interval.ms` if that is set and shorter.
     pub retention_check_interval: Duration,
+    /// `hanzo.retention.grace.ms`
+    pub retention_grace: Duration,
     /// `log.flush.offset.checkpoint.interval.ms`
     pub checkpoint_interval: Duration,
     /// `log.cleaner.enable`

@@ -21,6 +21,8 @@ pub struct LogConfig {
     pub compact: bool,
     /// `retention.ms`; `None` for -1.
     pub retention_ms: Option<i64>,
+    /// `hanzo.retention.grace.ms`: how long records stay that arrive expired, at most `retention_ms`.
+    pub retention_grace_ms: i64,
     /// `retention.bytes`; `None` for -1.
     pub retention_bytes: Option<u64>,
     /// Replaces those two on the disk while segments are uploaded; `None` if they are not.
@@ -54,6 +56,7 @@ impl LogConfig {
         delete: false,
         compact: false,
         retention_ms: None,
+        retention_grace_ms: 0,
         retention_bytes: None,
         local_retention: None,
         delete_retention_ms: i64::MAX,

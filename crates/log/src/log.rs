@@ -32,6 +32,7 @@ use crate::read::reader::{LogReader, Mark, Place, View};
 use crate::read::tail_cache::Tail;
 use crate::retention::RetentionRole;
 use crate::retention::empty_offsets::EmptyOffsets;
+use crate::retention::grace::Grace;
 use crate::segment::{MaxTimestamp, Segment};
 use crate::segment_checkpoint::CheckpointState;
 use crate::set_aside::SetAside;
@@ -90,6 +91,8 @@ pub(crate) struct Active {
     /// Max timestamp of the first batch: rolling by time counts from it.
     pub(crate) first_timestamp: Option<i64>,
     pub(crate) created: WallMillis,
+    /// Since `created`, a batch has arrived that had expired already.
+    pub(crate) has_expired_batch: bool,
     /// Nothing was written since the last look for idle files.
     pub(crate) is_idle: bool,
 }
@@ -104,6 +107,7 @@ impl Active {
             indexed_timestamp: -1,
             first_timestamp: None,
             created,
+            has_expired_batch: false,
             is_idle: false,
         }
     }
@@ -261,12 +265,18 @@ impl Log {
             unfit_repair: Mutex::default(),
             dedup: OnceLock::new(),
             empty_runs: Mutex::default(),
+            grace: Grace::default(),
         });
+        reader.grace.configure(&config);
+        Log::with_reader(reader, parts.dir, config, Active::new(active, now))
+    }
+
+    fn with_reader(reader: Arc<LogReader>, dir: Arc<Path>, config: LogConfig, active: Active) -> Log {
         Log {
             reader,
-            dir: parts.dir,
+            dir,
             config,
-            active: Active::new(active, now),
+            active,
             dirty: Dirty::default(),
             sync_before_write: false,
             is_changed: false,
@@ -320,6 +330,7 @@ impl Log {
             self.reader.view.write().unrecorded_gaps_end = gaps::ANYWHERE;
         }
         self.reader.checkpoint.lock().configure(&config);
+        self.reader.grace.configure(&config);
         self.config = config;
     }
 

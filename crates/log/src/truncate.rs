@@ -371,11 +371,13 @@ impl Log {
         remove_auxiliary(&**self.disk(), &segment.path(name::TXN_INDEX))?;
         self.remove_segments(deletion, boundary.index + 1, writer)?;
 
+        let expired_arrival = segment.expired_arrival();
         let file = segment.writable_file().context("open", &path)?;
         deletion.truncate(&*file, position).context("cut", &path)?;
         file.sync_data().context("sync", &path)?;
         segment.set_size(position);
         self.active = self.walk_again(segment, now)?;
+        self.active.segment.set_expired_arrival(expired_arrival);
         let mut view = self.reader.view.write();
         view.segments.pop();
         view.segments.push(Arc::clone(&self.active.segment));

@@ -96,6 +96,7 @@ mod tests {
             delete,
             compact: !delete,
             retention_ms: None,
+            retention_grace_ms: 0,
             retention_bytes: None,
             local_retention: None,
             delete_retention_ms: 0,

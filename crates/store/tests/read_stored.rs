@@ -155,6 +155,7 @@ fn log() -> Log {
         delete: true,
         compact: false,
         retention_ms: None,
+        retention_grace_ms: 0,
         retention_bytes: None,
         local_retention: None,
         delete_retention_ms: 0,

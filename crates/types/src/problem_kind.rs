@@ -255,6 +255,8 @@ kinds! {
         "Fix the producer, then replay its dead letters.";
     RecordsRefused = "records-refused", Warning, Public, "problems.md#warnings",
         "Fix the client or the limit.";
+    ExpiredOnArrival = "expired-on-arrival", Warning, Public, "reference/storage.md#records-that-arrive-expired",
+        "Fix the producer's timestamps, or raise the topic's retention.";
     ProducersRejected = "producers-rejected", Warning, Public, "reference/memory.md#producers",
         "Make the application reuse its producers, or give producer state more memory.";
     ProducersEvicted = "producers-evicted", Note, Public, "reference/memory.md#producers",

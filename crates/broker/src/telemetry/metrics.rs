@@ -12,6 +12,7 @@ use stream_security::sasl::Mechanism;
 use stream_types::{ErrorCode, Monotonic};
 use stream_wire::api::{API_TABLE, ApiKey};
 
+use super::expired_arrivals::ExpiredArrivals;
 use super::partition_changes::PartitionChanges;
 use super::produce_refusals::ProduceRefusals;
 use super::rate::OneMinuteRate;
@@ -42,6 +43,7 @@ pub(crate) struct Metrics {
     pub(crate) scrubbed: Arc<stream_store::scrub::Progress>,
     pub(crate) partition_changes: PartitionChanges,
     pub(crate) produce_refusals: ProduceRefusals,
+    pub(crate) expired_arrivals: ExpiredArrivals,
 }
 
 /// Records and bytes of one topic. Partitions keep a handle, so that counting takes no look-up.
@@ -138,6 +140,7 @@ impl Metrics {
             scrubbed: Arc::default(),
             partition_changes: PartitionChanges::default(),
             produce_refusals: ProduceRefusals::default(),
+            expired_arrivals: ExpiredArrivals::default(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! What the other modules record: log lines, counters, connected clients and recent history. It imports none of them.
 
 pub(crate) mod clients;
+pub(crate) mod expired_arrivals;
 pub(crate) mod history;
 pub(crate) mod large_work;
 pub(crate) mod levels;

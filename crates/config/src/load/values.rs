@@ -201,6 +201,7 @@ pub(super) fn log_settings(reader: Reader<'_>) -> Result<LogSettings, ConfigErro
     }
     Ok(LogSettings {
         retention_check_interval,
+        retention_grace: millis(reader, "hanzo.retention.grace.ms")?,
         checkpoint_interval: millis(reader, "log.flush.offset.checkpoint.interval.ms")?,
         cleaner_enable: reader.bool("log.cleaner.enable")?,
         cleaner_backoff: millis(reader, "log.cleaner.backoff.ms")?,

@@ -96,7 +96,8 @@ impl Log {
         }
         self.activate().map_err(|error| self.storage_failed(error))?;
         let is_purged = self.reader.log_start() >= self.log_end();
-        let is_due = is_purged || self.is_too_old(now.0, now) || self.is_past_local_retention(now)?;
+        let is_old = self.is_too_old(now.0, now) && !self.is_collecting_expired_batches(now);
+        let is_due = is_purged || is_old || self.is_past_local_retention(now)?;
         if is_due {
             self.roll_now(now)?;
         }
@@ -194,6 +195,9 @@ impl Log {
         let segment = Arc::clone(&self.active.segment);
         let offset_index = segment.offset_index.finish().context("write", segment.offset_index.path())?;
         let time_index = segment.time_index.finish().context("write", segment.time_index.path())?;
+
+        // The trim changes the file's time, so the segment remembers it first.
+        segment.expired_arrival();
         crate::delete::trim(&*file, segment.size()).context("trim", &segment.log_path())?;
 
         let derived = [offset_index, time_index].into_iter().chain(self.save_txn_index()?).collect();

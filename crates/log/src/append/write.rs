@@ -63,6 +63,7 @@ impl Log {
         if self.must_roll(group, log_end, now) {
             self.roll_before(group, first, now).map_err(|error| self.write_failed(error))?;
         }
+        self.note_expired_batches(group, now);
 
         if let Some(records) = &group.replicated {
             self.record_last_gap(group).map_err(|error| self.write_failed(error))?;

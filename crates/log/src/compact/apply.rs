@@ -74,11 +74,16 @@ impl Log {
 
     /// Lets readers see the new segments, whose files are open, before any name changes.
     fn publish_groups(&self, groups: &[Group]) {
+        // Before the lock, because it may read the files' times.
+        let last_arrival = |group: &Group| group.old.iter().filter_map(|old| old.expired_arrival()).max();
+        let expired_arrivals: Vec<_> = groups.iter().map(last_arrival).collect();
+
         let mut view = self.reader.view.write();
-        for group in groups {
+        for (group, expired_arrival) in groups.iter().zip(expired_arrivals) {
             let Some(first) = group.old.first() else { continue };
             let index = view.segment_index(first.base_offset);
             let new = Arc::new(Segment::swapped_in(self.disk(), self.dir(), &group.files));
+            new.set_expired_arrival(expired_arrival);
             let end = view.segments.get(index + group.old.len()).map_or(view.end.offset, |next| next.base_offset);
             view.transactions.aborted.replace(first.base_offset..end, &group.aborted);
             view.transactions.stored.remove(first.base_offset..end);

@@ -227,6 +227,10 @@ impl LogCopy {
         }
         let new = copied.bytes - before;
         if new > 0 {
+            // Retention goes by this time after a restart.
+            if let Some(modified) = segment.modified() {
+                target.set_modified(modified);
+            }
             target.sync_data().context("sync", &path)?;
         }
         if let Some(end) = next {

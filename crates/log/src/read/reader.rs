@@ -28,6 +28,7 @@ use crate::producer::{ActiveProducer, Producers, RestoreState, Verdict, Verifica
 use crate::read::Hint;
 use crate::read::tail_cache::Tail;
 use crate::retention::empty_offsets::EmptyOffsets;
+use crate::retention::grace::Grace;
 use crate::segment::Segment;
 use crate::segment_checkpoint::CheckpointState;
 use crate::tiered::RemoteTier;
@@ -181,6 +182,7 @@ pub struct LogReader {
     pub(crate) dedup: OnceLock<Box<Mutex<Published>>>,
     /// Runs of empty batches, the newest first, each with the log's generation.
     pub(crate) empty_runs: Mutex<Vec<(u64, Range<Offset>)>>,
+    pub(crate) grace: Grace,
 }
 
 impl View {

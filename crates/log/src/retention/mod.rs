@@ -4,7 +4,7 @@
 //! - `retention.bytes`: as long as what is left is at least that much.
 //! - `retention.ms`: while the largest timestamp of the oldest segment is older. If that is true of the
 //!   active segment too, a new one is begun first. The timestamp is that of a batch whose checksum matches, not the time index's.
-//!   A segment without one ages from its last modification, as in Apache Kafka.
+//!   A segment without one ages from its last modification, as in Apache Kafka. Records that arrive expired get a grace period (`grace.rs`).
 //!
 //! Only a leader advances the log start ([`RetentionRole`]). A tiered log has local limits instead, keeps its log start, and deletes only closed segments that are uploaded (`tiered/`).
 //! There a timestamp in the future counts as none (KAFKA-20609).
@@ -14,6 +14,7 @@
 
 pub(crate) mod empty_offsets;
 pub(crate) mod forecast;
+pub(crate) mod grace;
 pub mod group_holds;
 pub mod hard_links;
 pub(crate) mod oldest_unread;
@@ -234,7 +235,13 @@ impl Log {
         let is_usable =
             |timestamp: &i64| *timestamp >= 0 && (*timestamp <= now.0 || self.config.local_retention.is_none());
         let since = timestamp.filter(is_usable).or_else(|| segment.modified().map(|time| time.0)).or(timestamp);
-        Ok(now.0.saturating_sub(since.unwrap_or(self.active.created.0)) > retention_ms)
+        let is_old = |timestamp: i64| now.0.saturating_sub(timestamp) > retention_ms;
+        if !is_old(since.unwrap_or(self.active.created.0)) {
+            return Ok(false);
+        }
+
+        // A tiered log deletes only its local copy of a segment.
+        Ok(self.is_tiered() || self.reader.grace.plausible_timestamp(segment, now).is_none_or(is_old))
     }
 
     /// Why retention by time is overdue, if it is. `limit` is as for [`Log::plan_expiry`], which has found nothing.

@@ -45,6 +45,8 @@ impl FirstRecord {
 pub struct Kept {
     /// The segment's largest timestamp (milliseconds): `retention.ms` counts from it. `None` if it has none.
     pub timestamp: Option<i64>,
+    /// It counts from this time instead, if that is later: the segment has records that arrived expired.
+    pub grace_timestamp: Option<i64>,
     /// Bytes of the segments after it: when they are as many as `retention.bytes`, it goes.
     pub bytes_after: u64,
 }
@@ -94,11 +96,12 @@ impl LogReader {
             let bytes_after = view.segments.iter().skip(index + 1).map(|segment| segment.size()).sum();
             (view.segments.get(index).cloned(), bytes_after)
         };
+        let grace_timestamp = segment.as_ref().and_then(|segment| self.grace.timestamp(segment));
         let max = match segment {
             Some(segment) => segment.max_timestamp().read_context(&segment.log_path())?,
             None => None,
         };
-        Ok(Kept { timestamp: max.map(|max| max.timestamp), bytes_after })
+        Ok(Kept { timestamp: max.map(|max| max.timestamp), grace_timestamp, bytes_after })
     }
 }
 
@@ -162,7 +165,8 @@ fn is_dense(header: &BatchHeader) -> bool {
     !header.attributes.is_control() && header.record_count > header.last_offset_delta
 }
 
-fn timestamp_of(header: &BatchHeader) -> Option<i64> {
+/// The timestamp of the first record if the header has it, and else the largest.
+pub(super) fn timestamp_of(header: &BatchHeader) -> Option<i64> {
     let is_first = header.attributes.timestamp_type() == TimestampType::CreateTime
         && !header.attributes.has_delete_horizon()
         && header.base_timestamp >= 0;

@@ -56,6 +56,15 @@ pub(crate) struct Segment {
     is_retired: AtomicBool,
     max_timestamp: Mutex<Option<MaxTimestamp>>,
     timestamp_source: Mutex<TimestampSource>,
+    expired_arrival: Mutex<ExpiredArrival>,
+}
+
+/// When the last batch arrived that had expired already: see `retention/grace.rs`.
+#[derive(Clone, Copy, Debug)]
+enum ExpiredArrival {
+    /// This process has not seen every batch arrive, and has not read the file's time yet.
+    Unknown,
+    Known(Option<WallMillis>),
 }
 
 /// What [`Segment::max_timestamp`] rests on.
@@ -95,6 +104,7 @@ impl Segment {
             is_retired: AtomicBool::new(false),
             max_timestamp: Mutex::new(files.max_timestamp),
             timestamp_source: Mutex::new(TimestampSource::Batches),
+            expired_arrival: Mutex::new(ExpiredArrival::Unknown),
         }
     }
 
@@ -117,6 +127,7 @@ impl Segment {
             is_retired: AtomicBool::new(false),
             max_timestamp: Mutex::new(None),
             timestamp_source: Mutex::new(if anew { TimestampSource::Batches } else { TimestampSource::Index }),
+            expired_arrival: Mutex::new(ExpiredArrival::Unknown),
         }
     }
 
@@ -124,13 +135,15 @@ impl Segment {
     pub(crate) fn create(disk: &Arc<dyn Disk>, dir: &Arc<Path>, base_offset: Offset) -> io::Result<Segment> {
         let segment = Segment::without_indexes(disk, dir, base_offset, 0);
         segment.file.keep(disk.create(&segment.log_path())?);
+        segment.set_expired_arrival(None);
         Ok(segment)
     }
 
-    /// The same segment, whose files are in another directory now.
+    /// This segment, whose files are in another directory now.
     pub(crate) fn moved_to(&self, dir: &Arc<Path>) -> Segment {
         let moved = Segment::existing(&self.disk, dir, self.base_offset, self.size());
         moved.set_max_timestamp(*self.max_timestamp.lock());
+        *moved.expired_arrival.lock() = *self.expired_arrival.lock();
         moved
     }
 
@@ -369,6 +382,25 @@ impl Segment {
 
     pub(crate) fn modified(&self) -> Option<WallMillis> {
         self.disk.modified(&self.log_path())
+    }
+
+    /// When the last batch arrived that had expired already. If that is not known, it may have been the file's last write.
+    pub(crate) fn expired_arrival(&self) -> Option<WallMillis> {
+        if let ExpiredArrival::Known(arrival) = *self.expired_arrival.lock() {
+            return arrival;
+        }
+        let modified = self.modified()?;
+
+        // An append may have come meanwhile.
+        let mut arrival = self.expired_arrival.lock();
+        if matches!(*arrival, ExpiredArrival::Unknown) {
+            *arrival = ExpiredArrival::Known(Some(modified));
+        }
+        Some(modified)
+    }
+
+    pub(crate) fn set_expired_arrival(&self, arrival: Option<WallMillis>) {
+        *self.expired_arrival.lock() = ExpiredArrival::Known(arrival);
     }
 
     /// This process has not seen every batch, so retention has to verify the largest timestamp.

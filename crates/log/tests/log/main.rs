@@ -10,6 +10,7 @@ mod damage;
 mod dedup;
 mod derived_files;
 mod empty_offsets;
+mod grace;
 mod hold;
 mod journal;
 mod maintain;

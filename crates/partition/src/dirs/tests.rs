@@ -75,6 +75,7 @@ pub(crate) fn config() -> LogConfig {
         delete: true,
         compact: false,
         retention_ms: None,
+        retention_grace_ms: 0,
         retention_bytes: None,
         local_retention: None,
         delete_retention_ms: 0,

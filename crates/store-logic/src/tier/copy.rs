@@ -130,7 +130,9 @@ impl SegmentCopy {
             return Err(CopyError::LogChanged);
         }
 
-        let retention_timestamp = if max_timestamp >= 0 { max_timestamp } else { now.0 };
+        // Records that arrived expired keep their grace period, also when the local segment goes.
+        let grace_timestamp = self.log.grace_timestamp(id.base..id.end, now).unwrap_or(-1);
+        let retention_timestamp = if max_timestamp >= 0 { max_timestamp.max(grace_timestamp) } else { now.0 };
         let segment = RemoteSegment { id, end: id.end, size, max_timestamp, last_epoch, retention_timestamp };
         self.index.describe(&segment);
         Ok(CopiedSegment {

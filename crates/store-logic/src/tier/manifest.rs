@@ -31,7 +31,8 @@ pub struct RemoteSegment {
     pub max_timestamp: i64,
     /// The leader epoch that wrote the record before `end`.
     pub last_epoch: LeaderEpoch,
-    /// What `retention.ms` counts from: the largest timestamp, or the time of the upload if there is none.
+    /// What `retention.ms` counts from: the largest timestamp, or the time of the upload if there is none. It is later for
+    /// records that arrived expired.
     pub retention_timestamp: i64,
 }
 

@@ -71,6 +71,8 @@ final class Settings {
         keys.keySet().removeIf(key -> key.toString().matches("(.*\\.)?ssl\\.(key|trust)manager\\.algorithm"));
         // Its certificates have the host in the common name alone, which our nodes do not accept of each other.
         keys.putIfAbsent("ssl.endpoint.identification.algorithm", "");
+        // Its tests expire records by giving them old timestamps.
+        keys.setProperty("hanzo.retention.grace.ms", "0");
         keys.putAll(Map.of("hanzo.cluster.id", node.clusterId, "hanzo.http.listener", "", "hanzo.registry.listener", "",
                 "hanzo.allow.unsecured", "true", "hanzo.memory.bytes", String.valueOf(512 << 20)));
     }

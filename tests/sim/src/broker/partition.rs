@@ -237,6 +237,7 @@ pub(crate) fn log_config(id: &TopicPartition) -> LogConfig {
         delete: is_data,
         compact: !is_data,
         retention_ms: None,
+        retention_grace_ms: 0,
         retention_bytes: (is_data && id.partition.get() > 0).then_some(RETENTION_BYTES),
         local_retention: None,
         delete_retention_ms: 24 * 3600 * 1000,

@@ -41,6 +41,7 @@ impl Replica {
             delete: true,
             compact: false,
             retention_ms: None,
+            retention_grace_ms: 0,
             retention_bytes: None,
             local_retention: Some(LocalRetention { ms: None, bytes: Some(random.between(1, 2_000)) }),
             delete_retention_ms: 0,

@@ -141,6 +141,7 @@ fn settings() -> TopicSettings {
             delete: false,
             compact: true,
             retention_ms: None,
+            retention_grace_ms: 0,
             retention_bytes: None,
             local_retention: None,
             delete_retention_ms: 0,

@@ -229,7 +229,8 @@ impl Retention {
     }
 
     fn set_margins(self, backlog: &mut Backlog, kept: Kept, now: WallMillis) {
-        let due = self.millis.zip(kept.timestamp).map(|(millis, timestamp)| timestamp.saturating_add(millis));
+        let since = kept.timestamp.and(kept.timestamp.max(kept.grace_timestamp));
+        let due = self.millis.zip(since).map(|(millis, timestamp)| timestamp.saturating_add(millis));
         backlog.margin_seconds = due.map(|due| seconds_between(now.0, due));
         backlog.margin_bytes = self.bytes.map(|bytes| bytes.saturating_sub_unsigned(kept.bytes_after));
     }

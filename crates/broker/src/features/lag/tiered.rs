@@ -51,7 +51,7 @@ pub(super) fn oldest(lag: &Lag, image: &MetadataImage, elapsed: Duration, mut un
         match backlog {
             Some(RemoteBacklog::Record { base_offset, timestamp, retention_timestamp, bytes_after }) => {
                 let bytes_after = bytes_after.saturating_add(source.log.bytes_from(source.range.end));
-                let kept = Kept { timestamp: Some(retention_timestamp), bytes_after };
+                let kept = Kept { timestamp: Some(retention_timestamp), grace_timestamp: None, bytes_after };
                 oldest[index] = Oldest::Remote { offset: base_offset.max(*start), timestamp, kept };
             }
             Some(RemoteBacklog::EmptyUntil(end)) if end >= source.log.local_start() => {

@@ -124,8 +124,21 @@ impl Submission {
         self.job.complete(slot, outcome);
     }
 
+    /// Notes for the status who sends records that have expired already. Only here is the client known.
+    fn report_expired_batches(&self) {
+        let clock = &self.broker.clock;
+        let now = clock.wall();
+        for AppendRequest { partition, batch, .. } in &self.appends {
+            if let Some(expired) = partition.reader().and_then(|reader| reader.expired_batch(batch.header(), now)) {
+                let client = self.response.visit.client().map(|client| &client.identity);
+                self.broker.metrics.expired_arrivals.record(clock.now(), &partition.id.topic, client, expired);
+            }
+        }
+    }
+
     /// Queues the batches for their logs, which fixes their order. The response is ready when every slot has its outcome.
     pub(super) fn append(mut self) -> Pending {
+        self.report_expired_batches();
         let transactional = self.take_transactional();
         let is_acks_zero = matches!(self.acks, Acks::None(_));
         let other_replicas = OtherReplicas::of(&self.appends, &self.job, self.timeout_ms);

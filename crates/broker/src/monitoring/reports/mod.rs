@@ -9,6 +9,7 @@ mod checklist;
 mod client_metrics;
 mod clients;
 mod disk_forecast;
+mod expired_arrivals;
 pub(crate) mod gather;
 pub(crate) mod group_rows;
 mod groups;

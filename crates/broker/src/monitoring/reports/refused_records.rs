@@ -6,6 +6,7 @@ use stream_security::acl::ResourceType;
 use stream_types::{ErrorCode, ProblemKind};
 
 use super::Reporter;
+use crate::telemetry::clients::Identity;
 use crate::telemetry::produce_refusals::ProduceRefusal;
 
 impl Reporter<'_> {
@@ -18,10 +19,7 @@ impl Reporter<'_> {
                 continue;
             }
 
-            let client = match client {
-                Some(client) => format!("client '{}' ({} at {})", client.client_id, client.user, client.ip),
-                None => "an HTTP or unlisted client".to_owned(),
-            };
+            let client = name_client(client.as_ref());
             let message = format!(
                 "broker {} refused records for topic {topic} from {client} with {}, last {} ago{}",
                 self.broker.node_id(),
@@ -33,6 +31,13 @@ impl Reporter<'_> {
             notes.push(Note { kind: ProblemKind::RecordsRefused.to_string(), topic, cause, message });
         }
         notes
+    }
+}
+
+pub(super) fn name_client(client: Option<&Identity>) -> String {
+    match client {
+        Some(client) => format!("client '{}' ({} at {})", client.client_id, client.user, client.ip),
+        None => "an HTTP or unlisted client".to_owned(),
     }
 }
 

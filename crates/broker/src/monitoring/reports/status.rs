@@ -54,7 +54,7 @@ pub(super) fn status(reporter: Reporter<'_>) -> Status {
             .collect(),
         filling: forecasts.iter().map(|(cause, seconds)| (cause.path.clone(), *seconds)).collect(),
         filling_causes: forecasts.into_iter().map(|(cause, _)| cause).collect(),
-        notes: [reporter.refused_records(), reporter.retention_notes(&usages)].concat(),
+        notes: [reporter.refused_records(), reporter.expired_arrivals(), reporter.retention_notes(&usages)].concat(),
         certificates: certificates(broker),
         refusals: refusals(reporter).into_iter().filter(|refusal| now - refusal.at < REFUSALS_MILLIS).collect(),
         tokens: Some(broker.credentials.tokens_seen(&broker.config)),

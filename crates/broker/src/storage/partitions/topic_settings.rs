@@ -144,6 +144,7 @@ fn log_config(config: &ServerConfig, producer_id_expiration_ms: i64, topic: &Top
         delete: topic.cleanup_policy.delete,
         compact: topic.cleanup_policy.compact,
         retention_ms: (topic.retention_ms >= 0).then_some(topic.retention_ms),
+        retention_grace_ms: i64::try_from(config.log.retention_grace.as_millis()).unwrap_or(i64::MAX),
         retention_bytes: u64::try_from(topic.retention_bytes).ok(),
         local_retention: local_retention(topic),
         delete_retention_ms: topic.delete_retention_ms,

@@ -53,6 +53,7 @@ pub fn config() -> LogConfig {
         delete: true,
         compact: false,
         retention_ms: Some(7 * 24 * 3600 * 1000),
+        retention_grace_ms: 24 * 3600 * 1000,
         retention_bytes: None,
         local_retention: None,
         delete_retention_ms: 24 * 3600 * 1000,

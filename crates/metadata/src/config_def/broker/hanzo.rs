@@ -285,6 +285,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
     boolean("hanzo.rest.queues", "false").honoured()
         .doc("Whether the REST listener also lets HTTP workers consume records as a share group.")
         .note("See docs/http-queues.md."),
+    long("hanzo.retention.grace.ms", "86400000")
+        .from(0)
+        .honoured()
+        .doc("How long a record stays that has expired before it arrives; at most the topic's retention time.")
+        .note("With 0 the next retention check deletes it, as in Kafka."),
     long("hanzo.scrub.bytes.per.second", "8388608")
         .from(0)
         .honoured()
