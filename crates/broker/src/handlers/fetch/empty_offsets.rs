@@ -104,7 +104,9 @@ fn without_empty_batches(
             return Ok((read, offset));
         }
 
-        let Some(mut batches) = intact_batches_with_empty(&read.slice)? else { return Ok((read, offset)) };
+        let Some(mut batches) = intact_batches_with_empty(reader, offset, &read.slice)? else {
+            return Ok((read, offset));
+        };
         offset = batches.last().map_or(offset, |last| last.header().next_offset());
         (skipped_bytes, reads) = (skipped_bytes + read.slice.len, reads + 1);
         batches.retain(|batch| !is_empty(batch));
@@ -120,7 +122,11 @@ fn without_empty_batches(
 }
 
 /// The whole batches, if one is empty. What is damaged is left to the verification of the response.
-fn intact_batches_with_empty(slice: &LogSlice) -> Result<Option<Vec<Batch>>, ReadFailure> {
+fn intact_batches_with_empty(
+    reader: &LogReader,
+    offset: Offset,
+    slice: &LogSlice,
+) -> Result<Option<Vec<Batch>>, ReadFailure> {
     // The headers first, so that ordinary records are not copied, and are still sent from their file.
     match slice.headers(Offset::ZERO, u64::MAX) {
         Ok(headers) if headers.iter().any(|header| header.record_count == 0) => {}
@@ -133,6 +139,14 @@ fn intact_batches_with_empty(slice: &LogSlice) -> Result<Option<Vec<Batch>>, Rea
         Err(error) if error.kind() == ErrorKind::WouldBlock => return Err(ReadFailure::WouldWait),
         Err(_) => None,
     };
+
+    // These bytes bypass that verification, and no checksum covers their offsets and leader epochs.
+    if let [SlicePart::File { file, position, len }] = &slice.parts[..]
+        && reader.verify(offset, file, *position, *len).is_err()
+    {
+        return Ok(None);
+    }
+
     let is_intact = |batch: &Batch| check_checksum(batch.bytes(), batch.header()).is_ok();
     Ok(batches.filter(|batches| batches.iter().any(is_empty) && batches.iter().all(is_intact)))
 }
