@@ -137,9 +137,10 @@ fn ids_of_failed_and_rejected_batches_do_not_count() {
     let mut it = Fixture::new();
     let numbered =
         |sequence, ids| batch(BatchBuilder::new().producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence)), ids);
-    let batches = vec![numbered(0, "a a"), numbered(0, "b b"), numbered(5, "c"), numbered(2, "a")];
+    let batches = vec![numbered(0, "a a"), numbered(0, "a b"), numbered(0, "b b"), numbered(5, "c"), numbered(2, "a")];
+    // The second counts as a retry, because only the first record of the original is stored.
     let results = it.log.append_as_leader(it.now, EPOCH, batches, AppendOrigin::Client);
-    assert_eq!(results.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false, true]);
+    assert_eq!(results.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false, false, true]);
     it.disk.set_capacity(Some(0));
     let batches = vec![batch(BatchBuilder::new(), "d"), batch(BatchBuilder::new(), "d")];
     assert!(it.log.append_as_leader(it.now, EPOCH, batches, AppendOrigin::Client).iter().all(Result::is_err));
