@@ -529,6 +529,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 80m
         exp_samples: []
+  - name: "KafkaQueueRetriesExhausted: fires and ends"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_share_exhausted_records{job="hanzo-stream",instance="kafka-0:8080",group="workers",topic="tasks"}', values: '0x9 2x19 0x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KafkaQueueRetriesExhausted"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples: []
   - name: "KafkaQueueDeadLetters: fires and ends"
     interval: 1m
     input_series:

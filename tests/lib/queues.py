@@ -22,6 +22,7 @@ TOPIC_RESOURCE, GROUP_RESOURCE = 2, 32
 LOCK = "share.record.lock.duration.ms"
 DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 TAKES_DEAD_LETTERS = {"errors.deadletterqueue.group.enable": "true"}
+NO_BACKOFF = {"hanzo.share.retry.backoff.ms": "0"}
 # No lock expires unless a test shortens it, and no write times out on a busy machine.
 SETTINGS = share_groups.SETTINGS | {
     "group.share.min.record.lock.duration.ms": "1000",
@@ -154,7 +155,10 @@ class Queue(ShareGroup):
 
 @contextmanager
 def queues_of(deployment: Deployment) -> Iterator[Callable[..., Queue]]:
-    """A function from a group's configuration to a new queue, which begins at the log start. Broker 1 of a cluster has no replica."""
+    """A function from a group's configuration to a new queue, which begins at the log start and has no backoff.
+
+    Broker 1 of a cluster has no replica.
+    """
     with ExitStack() as stack:
         router = stack.enter_context(Router(deployment.connect, deployment.running()))
 
@@ -165,7 +169,7 @@ def queues_of(deployment: Deployment) -> Iterator[Callable[..., Queue]]:
             number = next(_numbers)
             topic = deployment.create_topic(f"tasks-{number}", partitions, config=topic_config, avoid=1)
             queue = Queue(router, f"workers:{number}", topic, connect, deployment.sync)
-            queue.configure({"share.auto.offset.reset": "earliest"} | (config or {}))
+            queue.configure({"share.auto.offset.reset": "earliest"} | NO_BACKOFF | (config or {}))
             if subscribes:
                 queue.subscribe(partitions)
             return queue

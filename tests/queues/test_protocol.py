@@ -152,7 +152,8 @@ def summary(response) -> str:
 
 
 def test_responses_are_those_of_kafka(request, tmp_path):
-    broker, is_kafka, found = broker_class(request.config)(tmp_path, SETTINGS), request.config.getoption("--kafka"), {}
+    is_kafka, found = request.config.getoption("--kafka"), {}
+    broker = broker_class(request.config)(tmp_path, SETTINGS | ({} if is_kafka else {"hanzo.share.kafka.defaults": "true"}))
     with ExitStack() as stack:
         stack.callback(broker.kill)
         broker.start()

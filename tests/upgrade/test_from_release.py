@@ -40,7 +40,7 @@ class Tasks:
         self.queue = queue
         self.ids: list[bytes] = []
         self.unfinished: list[int] = []
-        queue.configure({"share.auto.offset.reset": "earliest"})
+        queue.configure({"share.auto.offset.reset": "earliest"} | queues.NO_BACKOFF)
         queue.subscribe()
 
     def run_round(self, leader: int) -> None:

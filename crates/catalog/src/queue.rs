@@ -13,7 +13,7 @@ use crate::group::GroupDeclaration;
 use crate::topic::TopicDeclaration;
 use crate::yaml::{Node, Position};
 
-/// Where Kafka's defaults lose tasks or run them again.
+/// Where Kafka's defaults lose tasks or run them again. Those that are our defaults too are set, because a broker may have Kafka's.
 const SAFE_SETTINGS: [(&str, &str); 5] = [
     ("share.auto.offset.reset", "earliest"),
     ("share.isolation.level", "read_committed"),

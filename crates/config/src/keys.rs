@@ -100,6 +100,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.retention.grace.ms",
     "hanzo.scrub.bytes.per.second",
     "hanzo.set.aside.max.bytes",
+    "hanzo.share.kafka.defaults",
     "hanzo.start.wait.ms",
     "hanzo.store.checksum",
     "hanzo.store.credentials",

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use stream_partition::share::{AcknowledgeType, Acknowledgement, Demand, LogBatch, ShareConfig, SharePartition};
+use stream_partition::share::{
+    AcknowledgeType, Acknowledgement, Demand, Exhausted, LogBatch, ShareConfig, SharePartition,
+};
 use stream_types::share::{DeliveryState, StateRange, StoredState};
 use stream_types::{LeaderEpoch, Monotonic, Offset};
 
@@ -15,6 +17,7 @@ const CONFIG: ShareConfig = ShareConfig {
     backoff: Duration::from_millis(10),
     backoff_max: Duration::from_millis(50),
     has_dead_letters: true,
+    drops_at_limit: false,
 };
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -181,5 +184,57 @@ fn ranges_match_a_model_of_single_offsets() {
             assert_eq!(world.machine.counts().locked, locked as u64, "seed {seed}");
         }
         assert!(world.model.iter().all(|(state, _)| *state == State::Finished), "seed {seed}");
+    }
+}
+
+/// A partition with one record, which has failed so often, and a group without a dead-letter topic.
+fn after_failures(delivery_count: i16) -> SharePartition {
+    let mut machine = load(&[(DeliveryState::Available, delivery_count)]);
+    machine.config = ShareConfig { has_dead_letters: false, backoff_max: Duration::from_secs(60), ..CONFIG };
+    machine
+}
+
+fn deliver(machine: &mut SharePartition, now: Monotonic) {
+    let demand = Demand { owner: "worker".into(), records_max: 1, is_strict: true, is_first: true };
+    let batch = LogBatch { offsets: Offset(0)..Offset(1), is_deliverable: true };
+    machine.expire(now);
+    assert_eq!(machine.acquire(now, &demand, Offset::ZERO, &[batch]).count, 1);
+}
+
+#[test]
+fn without_a_dead_letter_topic_a_record_at_its_limit_is_retried_at_the_longest_backoff() {
+    let exhausted = Some(Exhausted { first: Offset::ZERO, count: 1 });
+    for failures in [4, 5, i16::MAX] {
+        let mut machine = after_failures(failures);
+        deliver(&mut machine, Monotonic::from_millis(0));
+        assert_eq!(machine.exhausted().is_some(), failures >= 5, "only a failed delivery counts");
+
+        // The lock expires.
+        machine.expire(Monotonic::from_millis(100));
+        assert_eq!((machine.exhausted(), machine.take_outcomes().dropped), (exhausted, 0));
+        assert_eq!(machine.deadline(), Some(Monotonic::from_millis(60_100)));
+        let write = machine.begin_write().expect("the delivery is counted");
+        assert_eq!((write.start_offset, write.ranges[0].state), (Offset::ZERO, DeliveryState::Available));
+
+        // A dead-letter topic takes it at its next failure.
+        machine.config.has_dead_letters = true;
+        deliver(&mut machine, Monotonic::from_millis(60_100));
+        machine.release_all(Monotonic::from_millis(60_100), "worker");
+        assert_eq!((machine.exhausted(), machine.counts().archiving), (None, 1));
+    }
+}
+
+#[test]
+fn a_record_is_dropped_only_by_a_rejection_or_a_setting() {
+    let now = Monotonic::from_millis(0);
+    for (kind, drops_at_limit) in [(AcknowledgeType::Reject, false), (AcknowledgeType::Release, true)] {
+        let mut machine = after_failures(4);
+        machine.config.drops_at_limit = drops_at_limit;
+        deliver(&mut machine, now);
+
+        let acknowledgement = Acknowledgement { offsets: Offset(0)..Offset(1), kind };
+        machine.acknowledge(now, "worker", &[acknowledgement]).expect("it holds the record");
+
+        assert_eq!((machine.start_offset(), machine.take_outcomes().dropped), (Offset(1), 1));
     }
 }

@@ -245,6 +245,8 @@ kinds! {
         "Make the queue's dead-letter topic writable.";
     QueueAtLimit = "queue-at-limit", Problem, Public, "queues.md#what-can-go-wrong",
         "Fix what fails the tasks, or raise the limit.";
+    QueueRetriesExhausted = "queue-retries-exhausted", Warning, Public, "queues.md#what-can-go-wrong",
+        "Fix what fails the tasks, or give the queue a dead-letter topic.";
     QueueStateUnwritable = "queue-state-unwritable", Problem, Public, "queues.md#what-can-go-wrong",
         "Bring back the replicas of __share_group_state.";
     QueueRecordsDeleted = "queue-records-deleted", Varies, Public, "queues.md#what-can-go-wrong",

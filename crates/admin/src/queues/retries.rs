@@ -6,10 +6,12 @@ use serde::Serialize;
 use stream_client::{Client, ConfigResource, ResourceType};
 
 use crate::figure::duration;
+use crate::share_config::DEAD_LETTER_TOPIC_KEY;
 
 const LIMIT_KEY: &str = "share.delivery.count.limit";
 const BACKOFF_KEY: &str = "hanzo.share.retry.backoff.ms";
 const BACKOFF_MAX_KEY: &str = "hanzo.share.retry.backoff.max.ms";
+const DROP_KEY: &str = "hanzo.share.drop.at.limit";
 
 /// What happens to a task that fails every time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -18,6 +20,9 @@ pub struct Retries {
     pub deliveries: u16,
     /// The sum of the backoffs between them.
     pub total_backoff_ms: u64,
+    /// The backoff with which the task is still retried afterwards, if it is not given up.
+    #[serde(skip)]
+    pub later_backoff_ms: Option<u64>,
 }
 
 impl Retries {
@@ -25,10 +30,12 @@ impl Retries {
     pub async fn of_group(client: &Client, group: &str, planned: &BTreeMap<String, String>) -> Option<Retries> {
         let resource = ConfigResource { resource_type: ResourceType::Group, name: group.to_owned() };
         let entries = client.describe_configs(&resource, false).await.ok()?;
-        let number = |key: &str| -> Option<u64> {
+        let text = |key: &str| {
             let current = entries.iter().find(|entry| entry.name == key).and_then(|entry| entry.value.as_deref());
-            planned.get(key).map(String::as_str).or(current)?.trim().parse().ok()
+            planned.get(key).map(String::as_str).or(current).map(str::trim)
         };
+        let number = |key: &str| -> Option<u64> { text(key)?.parse().ok() };
+
         let deliveries = u16::try_from(number(LIMIT_KEY)?).ok()?;
         // Apache Kafka has no backoff.
         let first_ms = number(BACKOFF_KEY).unwrap_or(0);
@@ -36,7 +43,11 @@ impl Retries {
         let max_ms = number(BACKOFF_MAX_KEY).unwrap_or(0).max(first_ms);
         let backoffs = std::iter::successors(Some(first_ms), |ms| Some(ms.saturating_mul(2).min(max_ms)));
         let total_backoff_ms = backoffs.take(deliveries.saturating_sub(1).into()).fold(0, u64::saturating_add);
-        Some(Retries { deliveries, total_backoff_ms })
+
+        // A broker without this key drops the task.
+        let is_kept = text(DROP_KEY).is_some_and(|drops| drops.eq_ignore_ascii_case("false"))
+            && text(DEAD_LETTER_TOPIC_KEY).is_none_or(str::is_empty);
+        Some(Retries { deliveries, total_backoff_ms, later_backoff_ms: is_kept.then_some(max_ms) })
     }
 
     /// How long they last, and how to change that.
@@ -45,6 +56,14 @@ impl Retries {
             0 => "no backoff".to_owned(),
             ms => format!("{} of backoff in total", duration(ms as f64 / 1000.0)),
         };
+        if let Some(ms) = self.later_backoff_ms {
+            let (deliveries, later) = (self.deliveries, duration(ms as f64 / 1000.0));
+            return [
+                format!("a failing task gets {deliveries} deliveries, with {backoff}, and then one every {later}"),
+                format!("to give it up instead, set {DEAD_LETTER_TOPIC_KEY} with 'configs alter --group {group}'"),
+            ];
+        }
+
         [
             format!("a failing task is given up after {} deliveries, with {backoff}", self.deliveries),
             format!("to retry longer, raise {LIMIT_KEY} or {BACKOFF_KEY} with 'configs alter --group {group}'"),

@@ -17,6 +17,8 @@ pub(super) fn write(series: &mut Series<'_>, metrics: &QueueMetrics) {
     family("hanzo_share_waiting_records", Kind::Gauge, help, |counts| counts.waiting);
     let help = "Records of a share group whose dead letters this broker has yet to write.";
     family("hanzo_share_archiving_records", Kind::Gauge, help, |counts| counts.archiving);
+    let help = "Records that a share group without a dead-letter topic keeps retrying beyond their delivery limit.";
+    family("hanzo_share_exhausted_records", Kind::Gauge, help, |counts| counts.exhausted);
     let help = "Dead letters that this broker has written for a share group, by source topic.";
     family("hanzo_share_dead_letters_total", Kind::Counter, help, |counts| counts.totals.dead_letters);
     let help = "Records that members of a share group have accepted.";

@@ -53,7 +53,7 @@ fn text(queue: &QueueDescription) -> String {
     let dead_letters = match (queue.settings.get(DEAD_LETTER_TOPIC_KEY), queue.dead_letters) {
         (Some(name), Some(count)) => format!("{count} in topic {name}"),
         (Some(name), None) => format!("in topic {name}, which cannot be read"),
-        (None, _) => "no topic is set, so failed tasks are dropped".to_owned(),
+        (None, _) => "no topic is set, so a task that is given up is dropped".to_owned(),
     };
     let retention = match queue.is_held {
         Some(true) => "waits for the group",

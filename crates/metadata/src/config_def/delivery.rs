@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::validate::whole_number;
-use super::{StaticConfig, group_key, normalize};
+use super::{ConfigKey, StaticConfig, group_key, normalize};
 use crate::image::{ConfigResource, MetadataImage};
 
 /// The group key that names the dead-letter topic.
@@ -19,6 +19,13 @@ const RECORD_LOCKS: &str = "partition.max.record.locks";
 const RECORDS_MAX: &str = "hanzo.share.delivery.max.records";
 const BACKOFF: &str = "hanzo.share.retry.backoff.ms";
 const BACKOFF_MAX: &str = "hanzo.share.retry.backoff.max.ms";
+const DROP_AT_LIMIT: &str = "hanzo.share.drop.at.limit";
+const ISOLATION_LEVEL: &str = "share.isolation.level";
+
+const KAFKA_DEFAULTS_KEY: &str = "hanzo.share.kafka.defaults";
+/// The values with which a share group behaves as in Kafka, where ours differ.
+const KAFKA_DEFAULTS: [(&str, &str); 3] =
+    [(ISOLATION_LEVEL, "read_uncommitted"), (BACKOFF, "0"), (DROP_AT_LIMIT, "true")];
 
 /// `share.auto.offset.reset`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,6 +59,8 @@ pub struct DeliveryConfig {
     pub backoff: Duration,
     /// `hanzo.share.retry.backoff.max.ms`, and at least `backoff`.
     pub backoff_max: Duration,
+    /// `hanzo.share.drop.at.limit`
+    pub drops_at_limit: bool,
     /// [`DEAD_LETTER_TOPIC_KEY`], from `share.version` 2.
     pub dead_letter_topic: Option<String>,
     /// `errors.deadletterqueue.copy.record.enable`
@@ -63,7 +72,7 @@ impl DeliveryConfig {
     pub fn of(image: &MetadataImage, config: &StaticConfig, group_id: &str) -> DeliveryConfig {
         let own = image.configs().get(&ConfigResource::group(group_id));
         let stored = |key: &str| own.and_then(|own| own.get(key)).map(|value| value.trim());
-        let text = |key| stored(key).or_else(|| group_key(key)?.default).unwrap_or_default();
+        let text = |key| stored(key).or_else(|| group_default(config, group_key(key)?)).unwrap_or_default();
         let millis = |key| Duration::from_millis(text(key).parse().unwrap_or(0));
         let bounded = |name| match stored(&format!("share.{name}")).and_then(whole_number) {
             Some(value) => {
@@ -79,10 +88,11 @@ impl DeliveryConfig {
             locks_max: bounded(RECORD_LOCKS).unsigned_abs(),
             records_max: text(RECORDS_MAX).parse().ok().filter(|max| *max > 0),
             allows_renewal: text("share.renew.acknowledge.enable").eq_ignore_ascii_case("true"),
-            is_read_committed: text("share.isolation.level") == "read_committed",
+            is_read_committed: text(ISOLATION_LEVEL) == "read_committed",
             offset_reset: OffsetReset::parse(text("share.auto.offset.reset")),
             backoff: millis(BACKOFF),
             backoff_max: millis(BACKOFF_MAX).max(millis(BACKOFF)),
+            drops_at_limit: text(DROP_AT_LIMIT).eq_ignore_ascii_case("true"),
             dead_letter_topic: (!target.is_empty()).then(|| target.to_owned()),
             copies_records: text("errors.deadletterqueue.copy.record.enable").eq_ignore_ascii_case("true"),
         }
@@ -104,6 +114,15 @@ impl OffsetReset {
             }
         }
         OffsetReset::ByDuration(Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX))
+    }
+}
+
+/// The default of a group's key on this broker.
+pub(super) fn group_default(config: &StaticConfig, key: &ConfigKey) -> Option<&'static str> {
+    let is_like_kafka = config.get(KAFKA_DEFAULTS_KEY).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    match KAFKA_DEFAULTS.into_iter().find(|(name, _)| *name == key.name) {
+        Some((_, value)) if is_like_kafka => Some(value),
+        _ => key.default,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::canonical::canonical;
+use super::delivery::group_default;
 use super::effective::topic_value;
 use super::key::{ConfigKey, ConfigSource, ConfigType, Scope};
 use super::replication::{
@@ -184,14 +185,15 @@ pub fn describe_group(image: &MetadataImage, config: &StaticConfig, group: &str)
         let found: Vec<Found<'_>> = layers(image, config, key.name, key.synonyms).collect();
         let inherited = found.first().map(|found| found.value.to_owned());
         synonyms.extend(found_synonyms(key, found));
-        if let (true, Some(default)) = (key.synonyms.is_empty(), key.default) {
+        let default = group_default(config, key);
+        if let (true, Some(default)) = (key.synonyms.is_empty(), default) {
             synonyms.push(synonym(key, key.name, default, ConfigSource::Default));
         }
         if key.internal && synonyms.iter().all(|synonym| synonym.source == ConfigSource::Default) {
             continue;
         }
         let stored = own.and_then(|own| own.get(key.name)).cloned();
-        let value = stored.or(inherited).or_else(|| key.default.map(str::to_owned));
+        let value = stored.or(inherited).or_else(|| default.map(str::to_owned));
         entries.push(entry(key, key.name, value.map(|value| canonical(key, &value)), false, synonyms));
     }
     entries

@@ -32,11 +32,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("hanzo.share.delivery.max.records", "0").from(0).honoured().doc(
         "How many records one fetch of the share group locks at most, whatever its client requests; 0 is no limit.",
     ),
+    boolean("hanzo.share.drop.at.limit", "false").honoured().doc(
+        "Whether a share group without a dead-letter topic drops a record at its delivery limit, as in Kafka, instead of retrying it.",
+    ),
     int("hanzo.share.retry.backoff.max.ms", "300000")
         .from(0)
         .honoured()
         .doc("The limit up to which the share group's retry backoff doubles."),
-    int("hanzo.share.retry.backoff.ms", "0").from(0).honoured().doc(
+    int("hanzo.share.retry.backoff.ms", "1000").from(0).honoured().doc(
         "How long a record of the share group waits after its first failed delivery; it doubles with each further one.",
     ),
     int("share.assignment.interval.ms", "1000")
@@ -56,16 +59,17 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(2)
         .synonyms(&[same("group.share.delivery.count.limit")])
         .honoured()
-        .doc("How often a record is delivered before the share group gives it up."),
+        .doc("How often a record is delivered before it becomes a dead letter, or is retried only at the longest backoff."),
     int("share.heartbeat.interval.ms", "5000")
         .from(1)
         .synonyms(&[same("group.share.heartbeat.interval.ms")])
         .honoured()
         .doc("How often members of the share group send a heartbeat."),
-    string("share.isolation.level", "read_uncommitted")
+    string("share.isolation.level", "read_committed")
         .one_of(&["read_committed", "read_uncommitted"])
         .honoured()
-        .doc("Whether the share group sees records of transactions that are not committed."),
+        .doc("Whether the share group sees records of transactions that are not committed.")
+        .note("Kafka's default is read_uncommitted."),
     int("share.partition.max.record.locks", "2000")
         .from(100)
         .synonyms(&[same("group.share.partition.max.record.locks")])

@@ -191,8 +191,26 @@ fn a_group_inherits_from_the_broker() {
     let value = |name: &str| entries.iter().find(|entry| entry.name == name).map(|e| (e.value.as_deref(), e.source));
     assert_eq!(value("consumer.heartbeat.interval.ms"), Some((Some("7"), ConfigSource::Group)));
     assert_eq!(value("consumer.session.timeout.ms"), Some((Some("46000"), ConfigSource::StaticBroker)));
-    assert_eq!(value("share.isolation.level"), Some((Some("read_uncommitted"), ConfigSource::Default)));
+    assert_eq!(value("share.isolation.level"), Some((Some("read_committed"), ConfigSource::Default)));
     assert!(describe_client_metrics(&stored, "nothing").is_empty());
+}
+
+#[test]
+fn a_share_group_has_kafkas_defaults_only_on_request() {
+    let stored = image(&[(ConfigResource::group("own"), "hanzo.share.drop.at.limit", "false")]);
+    let like_kafka = config(&[("hanzo.share.kafka.defaults", "true")]);
+    let delivery = |broker: &StaticConfig, group: &str| {
+        let delivery = DeliveryConfig::of(&stored, broker, group);
+        (delivery.is_read_committed, delivery.backoff.as_millis(), delivery.drops_at_limit)
+    };
+
+    assert_eq!(delivery(&config(&[]), "g"), (true, 1000, false));
+    assert_eq!(delivery(&like_kafka, "g"), (false, 0, true));
+    assert_eq!(delivery(&like_kafka, "own"), (false, 0, false));
+
+    let entries = describe_group(&stored, &like_kafka, "g");
+    let level = entries.iter().find(|entry| entry.name == "share.isolation.level").expect("it is described");
+    assert_eq!((level.value.as_deref(), level.source), (Some("read_uncommitted"), ConfigSource::Default));
 }
 
 #[test]

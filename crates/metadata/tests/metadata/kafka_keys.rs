@@ -23,6 +23,7 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ("broker log.retention.ms: Kafka takes", "the same"),
     ("broker log.roll.ms: Kafka takes", "the same"),
     ("broker log.roll.jitter.ms: Kafka takes", "the same"),
+    ("group share.isolation.level: default", "a queue must not run the tasks of an aborted transaction"),
     ("client_metrics interval.ms: Kafka takes", "Kafka's own check of 100 to 3600000 is outside of its table"),
     ("broker allow.everyone.if.no.acl.found: not Kafka's", "Kafka's authorizer reads it, outside of its table"),
     ("broker super.users: not Kafka's", "Kafka's authorizer reads it, outside of its table"),

@@ -9,6 +9,7 @@
 //!      `- waiting'
 //! ```
 //! - Only unfinished offsets are in memory, as ranges that ignore record batches. So a slow record holds up no other.
+//! - A record at its delivery limit is archived only if there is a dead-letter topic, or the group drops it. Otherwise it is retried.
 //! - A change takes effect at once, and is queued for the share coordinator. It is never rolled back: a failed write is repeated.
 //! - An acknowledgement is confirmed, and a dead letter written, only once its [`Version`] is stored.
 //! - Acquisitions and backoffs are not stored. A leader that resigns hands them over.
@@ -32,6 +33,7 @@ pub use acknowledge::{AcknowledgeError, AcknowledgeType, Acknowledgement};
 pub use acquire::{Acquired, Acquisition, Demand, LogBatch};
 pub use archive::{Cause, DeadLetter};
 pub use handover::Unavailable;
+pub use release::Exhausted;
 use store::Changes;
 pub use store::Version;
 pub use unfinished::Counts;
@@ -64,6 +66,8 @@ pub struct ShareConfig {
     pub backoff_max: Duration,
     /// Whether the group has a dead-letter topic.
     pub has_dead_letters: bool,
+    /// `hanzo.share.drop.at.limit`
+    pub drops_at_limit: bool,
 }
 
 /// How deliveries have ended, in offsets.

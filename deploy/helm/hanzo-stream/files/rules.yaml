@@ -393,6 +393,15 @@ groups:
           runbook: docs/queues.md#settings
           action: "Give the group a dead-letter topic: `queues create` does that."
 
+      - alert: KafkaQueueRetriesExhausted
+        expr: sum by (job, namespace, group, topic) (hanzo_share_exhausted_records) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} tasks of {{ $labels.topic }} keep failing in share group {{ $labels.group }}, which has no dead-letter topic"
+          runbook: docs/queues.md#what-can-go-wrong
+          action: "`queues describe` names the first. Fix what fails them, or give the group a dead-letter topic: `queues create` does that."
+
       - alert: KafkaQueueDeadLetters
         # A series can begin above zero, which is no increase.
         expr: |

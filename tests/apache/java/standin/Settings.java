@@ -73,6 +73,9 @@ final class Settings {
         keys.putIfAbsent("ssl.endpoint.identification.algorithm", "");
         // Its tests expire records by giving them old timestamps.
         keys.setProperty("hanzo.retention.grace.ms", "0");
+        // The tests expect Kafka's defaults where ours keep more: offsets, and the records of share groups.
+        keys.putIfAbsent("offsets.retention.minutes", "10080");
+        keys.setProperty("hanzo.share.kafka.defaults", "true");
         keys.putAll(Map.of("hanzo.cluster.id", node.clusterId, "hanzo.http.listener", "", "hanzo.registry.listener", "",
                 "hanzo.allow.unsecured", "true", "hanzo.memory.bytes", String.valueOf(512 << 20)));
     }

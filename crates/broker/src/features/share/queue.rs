@@ -260,5 +260,6 @@ fn machine_config(config: &DeliveryConfig) -> ShareConfig {
         backoff,
         backoff_max,
         has_dead_letters,
+        drops_at_limit: config.drops_at_limit,
     }
 }

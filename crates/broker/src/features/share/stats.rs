@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use stream_admin::queues::QueueActivity;
 use stream_client::Finding;
+use stream_partition::share::Exhausted;
 use stream_types::{InFlight, ProblemKind};
 
 use super::read::readable_end;
@@ -33,6 +34,7 @@ pub(crate) struct TopicMetrics {
     pub(crate) locked: u64,
     pub(crate) waiting: u64,
     pub(crate) archiving: u64,
+    pub(crate) exhausted: u64,
     pub(crate) totals: Totals,
 }
 
@@ -84,6 +86,12 @@ impl Queues {
             sums.waiting += row.waiting;
             sums.archiving += row.archiving;
         }
+        for queue in self.all() {
+            if let Some(Exhausted { count, .. }) = exhausted(&queue) {
+                let key = (queue.key.group_id.clone(), queue.partition.id.topic.clone());
+                topics.entry(key).or_default().exhausted += count;
+            }
+        }
         for (key, totals) in self.totals.snapshot(&self.context) {
             topics.entry(key).or_default().totals = totals;
         }
@@ -122,7 +130,7 @@ impl Queues {
         Some(finding.problem_if(age < DELETION_PROBLEM_TIME))
     }
 
-    /// Why the queue is stalled, or drops records.
+    /// Why the queue, or some of its records, are stalled.
     fn problems(&self, queue: &Queue, sees_topic: SeesTopic<'_>) -> impl Iterator<Item = Finding> + use<> {
         let (group, partition) = (&queue.key.group_id, &queue.partition.id);
         let problem =
@@ -147,7 +155,14 @@ impl Queues {
             );
             problem(ProblemKind::QueueAtLimit, message)
         });
-        [dead_letters, state, limit].into_iter().flatten()
+        let retries = exhausted(queue).map(|Exhausted { first, count }| {
+            let message = format!(
+                "keeps retrying {count} records of {partition} that have reached share.delivery.count.limit, the first at offset \
+                 {first}; fix what fails them, or give the group a dead-letter topic with 'queues create'"
+            );
+            problem(ProblemKind::QueueRetriesExhausted, message)
+        });
+        [dead_letters, state, limit, retries].into_iter().flatten()
     }
 }
 
@@ -160,6 +175,10 @@ fn dead_letter_error(queue: &Queue, sees_topic: SeesTopic<'_>) -> Option<String>
     let reason = queue.lock().dead_letter_error.clone()?;
     let is_visible = queue.config().dead_letter_topic.as_deref().is_none_or(sees_topic);
     Some(if is_visible { reason } else { "the reason needs Describe on the dead-letter topic".to_owned() })
+}
+
+fn exhausted(queue: &Queue) -> Option<Exhausted> {
+    queue.update(|machine, _| machine.exhausted())?
 }
 
 /// The records in their backoff and the lock limit, if they are what keeps new records from being delivered.

@@ -73,7 +73,7 @@ fn is_visible(finding: &Finding, sees: Sees<'_>) -> bool {
         DedupWindowShortened | DedupWindowIncomplete | DedupKeylessRecords => sees(Topic, name),
         ArchiveGroup => sees(Group, name),
         AwaitedReplica | OpenTransaction | LateTransaction | HangingTransactionAborted => sees_partitions(),
-        QueueAtLimit | QueueStateUnwritable => sees(Group, name) && sees_partitions(),
+        QueueAtLimit | QueueRetriesExhausted | QueueStateUnwritable => sees(Group, name) && sees_partitions(),
 
         // The name is `BROKER:PARTITION`.
         RecordsLost | ReplicaDiverged | AwaitedBackup | DamagedLog | UnreadableLog | RetentionOverdue => {

@@ -300,6 +300,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How much each log directory keeps of records that truncation, recovery or repair have set aside.")
         .note("Above it, and when the disk is full, the oldest files are deleted whose records this broker's log holds again."),
+    boolean("hanzo.share.kafka.defaults", "false")
+        .honoured()
+        .doc("Whether share groups have Kafka's defaults: they get aborted records, have no backoff, and drop a record at its delivery limit.")
+        .note("A group's own keys override it. Give all brokers the same value."),
     long("hanzo.start.wait.ms", "60000")
         .from(0)
         .honoured()

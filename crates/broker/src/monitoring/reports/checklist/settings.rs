@@ -21,6 +21,7 @@ const KEYS: &[&str] = &[
     "hanzo.catalog.enforce",
     "hanzo.flush.policy",
     "hanzo.group.stuck.ms",
+    "hanzo.share.kafka.defaults",
     "log.cleanup.policy",
     "log.retention.bytes",
     "log.retention.ms",
