@@ -51,7 +51,7 @@ const COLUMNS: &[Column<GroupRow>] = &[
         title: "Lag",
         is_number: true,
         order: |a, b| a.lag.cmp(&b.lag),
-        cell: |row| html! { (total_lag(row.lag, row.unknown_partitions)) },
+        cell: |row| html! { (group_lag(row, 0)) },
     },
     Column {
         key: "behind",
@@ -249,6 +249,11 @@ pub(super) fn total_lag(lag: u64, unknown_partitions: usize) -> String {
     TotalLag { known: lag, unknown_partitions }.text(count)
 }
 
+/// A group's lag, which leaves out `uncommitted` partitions that have records.
+fn group_lag(row: &GroupRow, uncommitted: usize) -> String {
+    total_lag(row.lag, row.unknown_partitions + uncommitted + usize::from(row.is_lag_unknown))
+}
+
 pub(super) fn trend(row: &GroupRow) -> LagTrend {
     TotalLag { known: row.lag, unknown_partitions: row.unknown_partitions }.trend(row.age_seconds, row.growth)
 }
@@ -326,7 +331,7 @@ pub(super) fn answer(asked: &Asked) -> Response {
                     (shown(&format!("{} --group my-service --from-beginning", command(&console.address(), "consume", Some("orders")))))
                 }
             }
-            p.note { "Lag counts the records that a group has not consumed, and time lag is the age of the oldest. Lost records were deleted before the group consumed them." }
+            p.note { "Lag counts the offsets that a group has not committed, and time lag is the age of the oldest record there. Lost records were deleted before the group consumed them." }
         };
         Page { title: "Groups".to_owned(), live, still: Html::default() }
     })
@@ -380,6 +385,7 @@ fn progress_text(group: &Group) -> String {
 
 fn page(address: &Address, clients: &model::Address, group: &Group, actions: Actions<'_>, charts: &Html) -> Page {
     let (row, id) = (&group.row, group.row.group.as_str());
+    let uncommitted = group.positions.iter().filter(|it| it.committed.is_none() && it.end > Some(0)).count();
     let may_reset = actions.may(Action::ResetOffsets(id));
     let mut readable: BTreeSet<&str> = group.positions.iter().map(|position| position.topic.as_str()).collect();
     readable.retain(|topic| actions.may(Action::ReadRecords(topic)));
@@ -407,7 +413,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         (banner(&group.missing))
         @for status in &group.statuses { p.warning role="status" { (foreign(status)) } }
         dl.figures {
-            (figure("Lag", &total_lag(row.lag, row.unknown_partitions), &html! { @if row.lag == 1 { "record" } @else { "records" } }))
+            (figure("Lag", &group_lag(row, uncommitted), &html! { @if row.lag == 1 { "offset" } @else { "offsets" } }))
             @if row.lag > 0 { (figure("Time lag", &row.age_seconds.map_or_else(|| "–".to_owned(), duration), &html! { "age of the oldest" })) }
             (figure("Members", &count(group.members.len() as u64), &html! { (state(&row.state)) ", " (row.group_type) " group" }))
             (figure("Topics", &count(row.topics as u64), &html! { @if !group.assignor.is_empty() { "assignor " (foreign(&group.assignor)) } }))

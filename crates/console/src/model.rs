@@ -34,7 +34,7 @@ pub struct Overview {
     pub version: &'static str,
     /// Where clients connect.
     pub address: Address,
-    /// Records that producers append (per second, over the last minute).
+    /// Records that producers append (per second, over the last minute). Internal topics do not count.
     pub messages_in: f64,
     /// Their bytes.
     pub bytes_in: f64,
@@ -321,6 +321,8 @@ pub struct GroupRow {
     pub topics: usize,
     /// Its lag.
     pub lag: u64,
+    /// Whether it has no committed offset, so that a `lag` of 0 says nothing.
+    pub is_lag_unknown: bool,
     /// Partitions that are missing from `lag`, because no leader responded.
     pub unknown_partitions: usize,
     /// Records that were deleted before it had read them.

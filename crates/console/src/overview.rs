@@ -160,7 +160,7 @@ fn figures(overview: &Overview) -> Html {
         dl.figures {
             (figure("Records in", &format!("{}/s", per_second(overview.messages_in)), &text(format!("{}, one-minute average", rate(overview.bytes_in)))))
             (figure("Bytes out", &rate(overview.bytes_out), &text("to consumers".to_owned())))
-            (figure("Lag", &super::groups::total_lag(overview.lag, overview.unknown_partitions), &html! { "records, " a href="/groups?sort=-lag" { (many(overview.groups, "group", "groups")) } }))
+            (figure("Lag", &super::groups::total_lag(overview.lag, overview.unknown_partitions), &html! { "offsets, " a href="/groups?sort=-lag" { (many(overview.groups, "group", "groups")) } }))
             (figure("Topics", &count(overview.topics as u64), &text(many(overview.partitions, "partition", "partitions"))))
             @if let Some(dir) = fullest { (figure("Least disk free", &size(dir.free_bytes), &text(format!("of {}, broker {}", size(dir.total_bytes), dir.broker)))) }
             (figure("Brokers up", &format!("{up} of {}", overview.brokers), &text(format!("{}, {leader}", many(overview.voters, "voter", "voters")))))

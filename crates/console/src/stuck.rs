@@ -31,7 +31,9 @@ pub(super) fn record_link(stuck: &StuckPartition, actions: Actions<'_>) -> Html 
 pub(super) fn next_command(clients: &Address, group: &str, stuck: &StuckPartition) -> (String, String) {
     match stuck.skip_arguments() {
         Some(arguments) => {
-            let caption = "To skip the record, stop the group and preview the reset:".to_owned();
+            let caveat = StuckPartition::SKIP_CAVEAT;
+            let caption =
+                format!("Look at the record first: {caveat}. To skip it, stop the group and preview the reset:");
             (caption, command(clients, &arguments, Some(group)))
         }
         None => (format!("{} Its offsets:", no_skip(stuck)), command(clients, "groups describe", Some(group))),
@@ -49,7 +51,8 @@ fn skip(clients: &Address, group: &str, stuck: &StuckPartition, actions: Actions
     let (_, command) = next_command(clients, group, stuck);
     html! {
         p {
-            "To skip the record, stop the group. Then " a href=(link) { "preview the reset" } ", here or with the CLI:"
+            "Look at the record first: " (StuckPartition::SKIP_CAVEAT) ". "
+            "To skip it, stop the group. Then " a href=(link) { "preview the reset" } ", here or with the CLI:"
         }
         (shown(&command))
     }

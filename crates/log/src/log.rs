@@ -236,6 +236,7 @@ impl Log {
             empty_batches_end: parts.log_end,
             ends: VecDeque::new(),
             tail: Tail::new(config.tail_cache_bytes_max),
+            arrivals: Default::default(),
             epochs: parts.epochs,
             remote: RemoteTier::default(),
             continuity: Continuity::default(),

@@ -66,10 +66,10 @@ impl Standstill {
         self.millis as f64 / 1e3
     }
 
-    /// Whether the commits so far predict nothing. `age_seconds` is that of the oldest unread record: an offset also
-    /// stands still while there is nothing to read.
-    pub fn have_commits_ceased(self, age_seconds: Option<f64>) -> bool {
-        self.seconds() >= COMMITS_CEASED_SECONDS && age_seconds.is_none_or(|age| age >= COMMITS_CEASED_SECONDS)
+    /// Whether the commits so far predict nothing. `waited_seconds` is how long the oldest unread record has been there:
+    /// an offset also stands still while there is nothing to read.
+    pub fn have_commits_ceased(self, waited_seconds: Option<f64>) -> bool {
+        self.seconds() >= COMMITS_CEASED_SECONDS && waited_seconds.is_none_or(|wait| wait >= COMMITS_CEASED_SECONDS)
     }
 }
 

@@ -2,12 +2,13 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stream_types::InFlight;
 use stream_types::lag::{Standstill, StuckRecord};
 
 use crate::figure::{duration, duration_or_more};
 use crate::text::{escaped, quoted};
 
-/// A partition whose group has members, and whose standstill and oldest unread record exceed `hanzo.group.stuck.ms`.
+/// A partition in which a record has waited for a commit for `hanzo.group.stuck.ms`, although its group had a member in that time.
 #[derive(Clone, PartialEq, Debug, Default, JsonSchema, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StuckPartition {
@@ -15,7 +16,7 @@ pub struct StuckPartition {
     pub topic: String,
     /// Its partition.
     pub partition: i32,
-    /// The offset of the oldest unread record.
+    /// The offset of the first uncommitted record. A consumer that commits in batches may fail on a later one.
     pub offset: i64,
     /// That record's age.
     pub age_seconds: f64,
@@ -23,13 +24,15 @@ pub struct StuckPartition {
     pub standstill_seconds: f64,
     /// Whether it may be longer, because the coordinator has moved.
     pub is_standstill_lower_bound: bool,
-    /// None unless exactly one member has the partition assigned.
+    /// The only member that has the partition assigned. In a queue, the member that holds the record.
     pub member: Option<StuckMember>,
+    /// In a queue, the member id or the HTTP worker's address that holds the record; none while it is not locked.
+    pub holder: Option<String>,
     /// Why the group should not skip the record; none if it can.
     pub no_skip_reason: Option<String>,
 }
 
-/// The member that has a stuck partition assigned.
+/// The member that a stuck partition waits for.
 #[derive(Clone, PartialEq, Eq, Debug, JsonSchema, Serialize, Deserialize)]
 pub struct StuckMember {
     /// Its member id.
@@ -41,6 +44,9 @@ pub struct StuckMember {
 }
 
 impl StuckPartition {
+    /// Stands beside every offer of a skip.
+    pub const SKIP_CAVEAT: &str = "if the consumer commits in batches, a later record may be at fault";
+
     /// Without a member.
     pub fn new(topic: &str, partition: i32, standstill: Standstill, record: StuckRecord) -> StuckPartition {
         StuckPartition {
@@ -51,14 +57,28 @@ impl StuckPartition {
             standstill_seconds: standstill.seconds(),
             is_standstill_lower_bound: standstill.is_lower_bound,
             member: None,
+            holder: None,
             no_skip_reason: record.no_skip_reason,
         }
     }
 
-    /// From the members that have the partition assigned. Those of a share group can be several.
+    /// From the members of a consumer group that have the partition assigned.
     pub fn set_member(&mut self, mut assigned: impl Iterator<Item = StuckMember>) {
         let first = assigned.next();
         self.member = if assigned.next().is_none() { first } else { None };
+    }
+
+    /// From the locks of a share group. Assignments say nothing there: a worker keeps its locks when its partitions move.
+    pub fn set_holder<'a>(
+        &mut self,
+        mut in_flight: impl Iterator<Item = &'a InFlight>,
+        mut members: impl Iterator<Item = StuckMember>,
+    ) {
+        let lock = in_flight.find(|row| {
+            row.topic == self.topic && row.partition == self.partition && row.oldest_locked_offset == Some(self.offset)
+        });
+        self.holder = lock.and_then(|row| row.holder.clone());
+        self.member = members.find(|member| self.holder.as_ref() == Some(&member.id));
     }
 
     /// Continues "group G".
@@ -67,12 +87,19 @@ impl StuckPartition {
         let standstill = duration_or_more(self.standstill_seconds, self.is_standstill_lower_bound);
         let age = duration(self.age_seconds);
         let text = format!(
-            "is stuck at offset {offset} of {topic}-{partition}: it has not moved for {standstill}, and the record is \
-             {age} old"
+            "is stuck at offset {offset} of {topic}-{partition}, its first uncommitted record: it has not moved for \
+             {standstill}, and the record is {age} old"
         );
 
-        let Some(StuckMember { id, client_id, host }) = &self.member else { return text };
-        escaped(&format!("{text}; the partition is assigned to member {id} (client {client_id} at {host})"))
+        let name =
+            |StuckMember { id, client_id, host }: &StuckMember| format!("member {id} (client {client_id} at {host})");
+        let clause = match (self.member.as_ref().map(name), &self.holder) {
+            (None, None) => return text,
+            (Some(member), None) => format!("the partition is assigned to {member}"),
+            (Some(member), Some(_)) => format!("the record is held by {member}"),
+            (None, Some(holder)) => format!("the record is held by worker {holder}"),
+        };
+        escaped(&format!("{text}; {clause}"))
     }
 
     /// The offset after the record, if the group can skip it. Unlike a shift, a reset to it skips nothing else if the
@@ -106,6 +133,7 @@ impl StuckPartition {
         let mut lines = vec![format!("to see the record: {}", self.record_command())];
         if let Some(command) = self.skip_command(group) {
             lines.push(format!("to skip it, stop the group and preview the reset: {command}"));
+            lines.push(format!("before you skip it: {}", StuckPartition::SKIP_CAVEAT));
         }
         if let Some(reason) = &self.no_skip_reason {
             lines.push(format!("no skip is offered: {reason}"));
@@ -141,6 +169,25 @@ mod tests {
             stuck.skip_command("-a b").as_deref(),
             Some("hanzo-stream groups reset-offsets --topic=-t:0 --to-offset 5 -- '-a b'")
         );
+    }
+
+    #[test]
+    fn a_queue_names_the_holder_of_the_record() {
+        let text = |locked_offset, holder: &str| {
+            let lock = InFlight {
+                topic: "tasks".into(),
+                oldest_locked_offset: Some(locked_offset),
+                holder: Some(holder.into()),
+                ..InFlight::default()
+            };
+            let mut stuck = StuckPartition { topic: "tasks".into(), offset: 4, ..StuckPartition::default() };
+            stuck.set_holder(std::iter::once(&lock), [member("a"), member("b")].into_iter());
+            stuck.text()
+        };
+
+        assert!(text(4, "b").ends_with("the record is held by member b (client c at 10.0.0.7)"));
+        assert!(text(4, "10.0.0.9").ends_with("the record is held by worker 10.0.0.9"));
+        assert!(text(5, "b").ends_with(" old"), "the holder of a later record is not named");
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
     let mut positions: Vec<Position> =
         lags(pages, &reports).flat_map(|lags| self::positions(&reports, &lags)).collect();
     for stuck in positions.iter_mut().filter_map(|position| position.stuck.as_mut()) {
-        group.name_member(stuck);
+        group.name_member(stuck, reports.reports.values().flat_map(|report| &report.in_flight));
     }
     let mut topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
     let mut row = GroupRow { topics: topics.len(), ..empty_row(id, group) };

@@ -44,7 +44,7 @@ const FAMILIES: [LagFamily; 7] = [
     ),
     (
         "hanzo_consumer_group_stuck",
-        "1 if the group has members, and its standstill and oldest unread record exceed hanzo.group.stuck.ms.",
+        "1 if a record has waited for a commit for hanzo.group.stuck.ms, and the group had a member in that time.",
         |row| row.stuck.is_some().then_some(1.0),
     ),
 ];

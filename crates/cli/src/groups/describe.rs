@@ -11,7 +11,7 @@ use stream_types::lag::Standstill;
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
-use super::progress::{PartitionRow, confirm_lag, confirm_losses, read_partitions, total_lag};
+use super::progress::{PartitionRow, confirm_lag, confirm_losses, name_stuck_members, read_partitions, total_lag};
 use super::speed::Speed;
 use super::{in_flight, names, standstill};
 use crate::completions;
@@ -84,6 +84,7 @@ async fn look(
         confirm_lag(client, &described, &mut rows).await;
         let blockers = Blockers::find(client, &described, &rows).await;
         let in_flight = in_flight::find(client, &described).await;
+        name_stuck_members(&described, &in_flight, &mut rows);
         let holds = Holds::of(client.group_holds(group, described.coordinator).await);
         let pace = is_watched.then(|| speeds.entry(group.clone()).or_default().note(Instant::now(), &rows));
         if arguments.connection.is_json() {
@@ -130,9 +131,25 @@ fn summary(group: &DescribedGroup, rows: &[PartitionRow]) -> String {
         group.group_id,
         group.state,
         group.members.len(),
-        total_lag(rows).text(|lag| lag.to_string()),
+        lag_text(rows),
         group.coordinator
     )
+}
+
+/// Without a committed offset, nothing tells how far a consumer has come.
+fn lag_text(rows: &[PartitionRow]) -> String {
+    if has_no_commits(rows) {
+        return "unknown".to_owned();
+    }
+
+    let mut total = total_lag(rows);
+    // Consumers commit nothing in a partition without records, and have nothing to read there.
+    total.unknown_partitions += rows.iter().filter(|row| row.committed.is_none() && row.start < row.end).count();
+    total.text(|lag| lag.to_string())
+}
+
+fn has_no_commits(rows: &[PartitionRow]) -> bool {
+    rows.iter().all(|row| row.committed.is_none())
 }
 
 /// A line for each partition of which start and end are not known.
@@ -274,6 +291,7 @@ pub(crate) fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
         "assignor": group.assignor,
         "coordinator": group.coordinator,
         "lag": total_lag(rows).value(),
+        "is_lag_unknown": has_no_commits(rows) || total_lag(rows).value().is_none(),
         "partitions": rows.iter().map(partition).collect::<Vec<_>>(),
         "members": group.members.iter().map(member).collect::<Vec<_>>(),
     })
@@ -328,6 +346,19 @@ mod tests {
         assert_eq!(json["lag"], 7);
         assert_eq!(json["partitions"][1]["committed_offset"], Value::Null);
         assert_eq!(json["members"][0]["assignment"][1]["partition"], 1);
+    }
+
+    #[test]
+    fn the_lag_is_unknown_without_a_commit() {
+        let (group, rows) = group();
+        assert_eq!(
+            [&rows[..1], &rows[..2], &rows[1..2], &rows[..0]].map(lag_text),
+            ["7", "at least 7", "unknown", "unknown"]
+        );
+
+        let json = as_json(&group, &rows[1..2]);
+        assert_eq!((&json["lag"], &json["is_lag_unknown"]), (&json!(0), &json!(true)));
+        assert_eq!(as_json(&group, &rows[..1])["is_lag_unknown"], false);
     }
 
     #[test]

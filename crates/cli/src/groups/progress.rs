@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_admin::problems::{StuckMember, StuckPartition};
-use stream_client::{Client, ClientError, CommittedOffset, DescribedGroup, FoundOffsets, OffsetSpec};
-use stream_types::ErrorCode;
+use stream_client::{Client, ClientError, CommittedOffset, DescribedGroup, FoundOffsets, GroupMember, OffsetSpec};
 use stream_types::lag::{GroupOffsets, Standstill, TotalLag};
+use stream_types::{ErrorCode, InFlight};
 
 use crate::error::short_reason;
 
@@ -141,22 +141,33 @@ pub(crate) async fn confirm_lag(client: &Client, group: &DescribedGroup, rows: &
 
         let Some(standstill) = backlog.standstill else { continue };
         row.standstill = Some(standstill);
-        row.have_commits_ceased = backlog.stuck.is_some() || standstill.have_commits_ceased(backlog.age_seconds);
+        let waited_seconds = backlog.waited_seconds.or(backlog.age_seconds);
+        row.have_commits_ceased = backlog.stuck.is_some() || standstill.have_commits_ceased(waited_seconds);
         if let Some(record) = backlog.stuck {
-            let mut stuck = StuckPartition::new(&row.topic, row.partition, standstill, record);
-            stuck.set_member(assigned_members(group, (backlog.topic, backlog.partition)));
-            row.stuck = Some(stuck);
+            row.stuck = Some(StuckPartition::new(&row.topic, row.partition, standstill, record));
         }
     }
 }
 
-fn assigned_members(group: &DescribedGroup, partition: (String, i32)) -> impl Iterator<Item = StuckMember> {
-    let assigned = group.members.iter().filter(move |member| member.assignment.contains(&partition));
-    assigned.map(|member| StuckMember {
+/// Names the member that each stuck partition waits for.
+pub(crate) fn name_stuck_members(group: &DescribedGroup, in_flight: &[InFlight], rows: &mut [PartitionRow]) {
+    for stuck in rows.iter_mut().filter_map(|row| row.stuck.as_mut()) {
+        if group.is_share() {
+            stuck.set_holder(in_flight.iter(), group.members.iter().map(stuck_member));
+        } else {
+            let partition = (stuck.topic.clone(), stuck.partition);
+            let assigned = group.members.iter().filter(|member| member.assignment.contains(&partition));
+            stuck.set_member(assigned.map(stuck_member));
+        }
+    }
+}
+
+fn stuck_member(member: &GroupMember) -> StuckMember {
+    StuckMember {
         id: member.member_id.clone(),
         client_id: member.client_id.clone(),
         host: member.host.trim_start_matches('/').to_owned(),
-    })
+    }
 }
 
 async fn offsets(

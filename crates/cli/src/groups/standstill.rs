@@ -55,6 +55,7 @@ pub(super) fn stuck_json(group: &str, row: &PartitionRow) -> Value {
         "age_seconds": stuck.age_seconds,
         "record_command": stuck.record_command(),
         "skip_command": stuck.skip_command(group),
+        "skip_caveat": stuck.skip_to().map(|_| StuckPartition::SKIP_CAVEAT),
         "no_skip_reason": stuck.no_skip_reason,
     })
 }

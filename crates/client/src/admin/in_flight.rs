@@ -20,6 +20,9 @@ pub struct GroupBacklog {
     pub lag: u64,
     /// Of the oldest unread record, if it is known.
     pub age_seconds: Option<f64>,
+    /// How long that record has been in the log, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waited_seconds: Option<f64>,
     /// Of the committed offset, if a record is unread.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standstill: Option<Standstill>,

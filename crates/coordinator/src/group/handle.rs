@@ -32,6 +32,7 @@ impl<Token> Groups<Token> {
             streams: streams::StreamsProtocol::default(),
             timers: Timers::default(),
             rebalances: Default::default(),
+            emptied_at: BTreeMap::new(),
             retention: Retention::default(),
             record_bytes_max: usize::MAX,
             loaded: false,
@@ -228,6 +229,8 @@ impl<Token> Groups<Token> {
             }
             TimerKey::Rebalance { group_id } => {
                 self.with_group(&group_id, now, step, |group, context| group.rebalance_due(context));
+                // This evicts the members that have not rejoined, and has no trigger for `observe`.
+                self.note_if_emptied(&group_id, now.monotonic);
             }
             TimerKey::Sync { group_id } => {
                 self.with_group(&group_id, now, step, |group, context| group.sync_expired(context));

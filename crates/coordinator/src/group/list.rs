@@ -3,6 +3,7 @@
 //! - Versions: 4 filters by state (KIP-518), 5 by type (KIP-848).
 
 use std::ops::Bound;
+use std::time::Duration;
 
 use stream_codec::Str;
 use stream_types::lag::Standstill;
@@ -19,8 +20,8 @@ pub struct OffsetActivity {
     pub standstill: Option<Standstill>,
     /// Whether an open transaction holds another offset for the partition.
     pub is_pending: bool,
-    /// Whether the group has members.
-    pub has_members: bool,
+    /// See [`Groups::since_last_member`].
+    pub since_last_member: Option<Duration>,
 }
 
 impl ListGroups {
@@ -97,17 +98,17 @@ impl<Token> Groups<Token> {
         offsets.map(|(group, topic, partition, offset, _)| (group, topic, partition, offset))
     }
 
-    /// The same with their activity, of the groups from `first` on.
+    /// The committed offsets of the groups from `first` on, with their activity.
     pub fn committed_offsets_from(
         &self,
         first: Bound<&str>,
         now: Monotonic,
     ) -> impl Iterator<Item = (&Str, (&Str, Uuid), PartitionIndex, Offset, OffsetActivity)> + use<'_, Token> {
         self.offsets.replayed(first).flat_map(move |(group, offsets)| {
-            let has_members = self.has_members(group);
+            let since_last_member = self.since_last_member(group, now);
             offsets.map(move |replayed| {
                 let standstill = Some(self.offsets.clock.standstill(replayed.last_change, now));
-                let activity = OffsetActivity { standstill, is_pending: replayed.is_pending, has_members };
+                let activity = OffsetActivity { standstill, is_pending: replayed.is_pending, since_last_member };
                 let topic = (replayed.topic, replayed.value.topic_id);
                 (group, topic, replayed.partition, replayed.value.offset, activity)
             })

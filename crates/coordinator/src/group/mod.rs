@@ -27,6 +27,7 @@ mod evict;
 mod expire;
 mod fetch;
 mod handle;
+mod last_member;
 mod memory;
 mod mirror;
 mod offsets;
@@ -47,7 +48,7 @@ use std::time::Duration;
 
 use stream_codec::Str;
 use stream_codec::stored::classic_group::GroupMetadataValue;
-use stream_types::Now;
+use stream_types::{Monotonic, Now};
 
 use crate::group::any_group::Group;
 pub use crate::group::classic::eviction::EVICTED_BY_RESTORE;
@@ -84,6 +85,8 @@ pub struct Groups<Token> {
     retention: Retention,
     /// Oldest first.
     rebalances: VecDeque<rebalances::PastRebalance>,
+    /// When groups lost their last member.
+    emptied_at: BTreeMap<Str, Monotonic>,
     /// What key and value of a record may take together; more does not fit into the log.
     record_bytes_max: usize,
     loaded: bool,

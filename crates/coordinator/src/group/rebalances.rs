@@ -52,7 +52,12 @@ impl<Token> Groups<Token> {
         }
         let counts = |group: &Group<Token>| (rebalances_begun(group), group.member_count());
         let (rebalances, members) = self.groups.get(&group_id).map(counts).unwrap_or_default();
+        let had_members = self.has_members(&group_id);
         transition(self, step);
+        if had_members {
+            self.note_if_emptied(&group_id, now.monotonic);
+        }
+
         let Some((group_id, group)) = self.groups.get_key_value(&group_id) else { return };
         if let RebalanceCause::TimedOut { member, timeout } = &cause
             && group.member_count() < members

@@ -71,7 +71,7 @@ impl Log {
             // A read finds empty control batches only where it verifies.
             let is_trusted = !group.batches.iter().any(|placed| placed.header.is_empty_control());
             self.write(&[Piece { head: records.clone(), body: Bytes::new() }], is_trusted)?;
-            self.publish(group, Pieces::new());
+            self.publish(group, Pieces::new(), now);
         } else {
             // A replica that was elected before it had caught up reuses offsets below its tombstone horizon.
             let lowered = self.reader.tombstone_horizon.lower_to(&**self.disk(), self.dir(), first);
@@ -79,7 +79,7 @@ impl Log {
 
             let pieces = self.pieces(&group.batches);
             self.write(&pieces, true)?;
-            self.publish(group, pieces);
+            self.publish(group, pieces, now);
         }
         Ok(())
     }
@@ -218,7 +218,7 @@ impl Log {
     }
 
     /// Indexes a written group and shows it to readers. `pieces` are for the tail cache: one for each batch, or none.
-    fn publish(&mut self, group: &Group, pieces: Pieces) {
+    fn publish(&mut self, group: &Group, pieces: Pieces, now: WallMillis) {
         let segment = Arc::clone(&self.active.segment);
         let mut position = segment.size();
         self.mark_unsynced(group, position);
@@ -249,12 +249,12 @@ impl Log {
 
         // After the segment's size: a reader that sees the new log end must find the bytes below it.
         let end = Place { offset: group.next_offset, segment: segment.base_offset, position };
-        self.update_view(group, end, &mut recent);
+        self.update_view(group, end, &mut recent, now);
         self.flush_indexes_if_due();
     }
 
     /// Advances the readers' log end to `end`, and moves `recent` into the tail cache.
-    fn update_view(&mut self, group: &Group, end: Place, recent: &mut SmallVec<Recent, 1>) {
+    fn update_view(&mut self, group: &Group, end: Place, recent: &mut SmallVec<Recent, 1>, now: WallMillis) {
         let is_transactional =
             group.batches.iter().any(|placed| placed.header.attributes.0 & TRANSACTIONAL_OR_CONTROL != 0);
         let open_transactions = is_transactional.then(|| self.reader.producers.lock().open_state());
@@ -267,6 +267,8 @@ impl Log {
                 view.empty_batches_end = view.empty_batches_end.max(header.next_offset());
             }
         }
+        let first = view.end.offset;
+        view.arrivals.note(first, now);
         view.advance_end(end);
         if let Some(open_transactions) = open_transactions {
             for ended in &group.ended {

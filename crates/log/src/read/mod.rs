@@ -3,6 +3,7 @@
 //! A read begins with the whole batch that holds the requested offset. It ends at its bound, at the end of a segment, or at the size
 //! limit. There it ends between two batches if the index has a boundary nearby, and otherwise inside a batch, as Kafka's responses may.
 
+pub(crate) mod arrivals;
 pub(crate) mod empty_runs;
 pub(crate) mod offset_by_time;
 pub(crate) mod reader;

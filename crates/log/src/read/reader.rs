@@ -26,6 +26,7 @@ use crate::integrity::extent::Continuity;
 use crate::open::Recovered;
 use crate::producer::{ActiveProducer, Producers, RestoreState, Verdict, VerificationGuard};
 use crate::read::Hint;
+use crate::read::arrivals::Arrivals;
 use crate::read::tail_cache::Tail;
 use crate::retention::empty_offsets::EmptyOffsets;
 use crate::retention::grace::Grace;
@@ -87,6 +88,7 @@ pub(crate) struct View {
     /// Ends of appends above the high watermark, oldest first.
     pub(crate) ends: VecDeque<Place>,
     pub(crate) tail: Tail,
+    pub(crate) arrivals: Arrivals,
     pub(crate) epochs: Epochs,
     pub(crate) remote: RemoteTier,
     pub(crate) continuity: Continuity,

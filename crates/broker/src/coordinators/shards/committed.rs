@@ -2,6 +2,7 @@
 
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_codec::Str;
 use stream_coordinator::{AssignedTopic, GroupReply, Groups, OffsetActivity, Shards};
@@ -58,7 +59,7 @@ impl GroupCoordinator {
         let offsets = shard.and_then(|shard| {
             self.inspect_shard(shard.get(), move |machine| {
                 if let Ok(topics) = machine.share_topics(&group) {
-                    return share_partitions(&group, &topics, machine.has_members(&group));
+                    return share_partitions(&group, &topics, machine.since_last_member(&group, clock.monotonic()));
                 }
                 let offsets = machine.committed_offsets_from(Bound::Included(&group), clock.monotonic());
                 copy(offsets.take_while(|(id, ..)| id.as_str() == group), usize::MAX)
@@ -92,9 +93,11 @@ impl GroupCoordinator {
     }
 
     fn share_pages(&self) -> impl Iterator<Item = Vec<Committed>> + use<> {
-        let groups = self.inspect(|shards| {
+        let now = self.clock.monotonic();
+        let groups = self.inspect(move |shards| {
             let groups = shards.machines().flat_map(|machine| {
-                machine.share_group_ids().map(|id| (id.clone(), machine.share_topics(id), machine.has_members(id)))
+                let ids = machine.share_group_ids();
+                ids.map(move |id| (id.clone(), machine.share_topics(id), machine.since_last_member(id, now)))
             });
             groups.collect::<Vec<_>>()
         });
@@ -102,9 +105,9 @@ impl GroupCoordinator {
         std::iter::from_fn(move || {
             let mut page = Vec::new();
             while page.len() < PAGE_OFFSETS
-                && let Some((group, topics, has_members)) = groups.next()
+                && let Some((group, topics, since_last_member)) = groups.next()
             {
-                page.extend(share_partitions(&group, &topics.unwrap_or_default(), has_members));
+                page.extend(share_partitions(&group, &topics.unwrap_or_default(), since_last_member));
             }
             (!page.is_empty()).then_some(page)
         })
@@ -169,10 +172,10 @@ impl Cursor {
     }
 }
 
-fn share_partitions(group: &str, topics: &[AssignedTopic], has_members: bool) -> Vec<Committed> {
+fn share_partitions(group: &str, topics: &[AssignedTopic], since_last_member: Option<Duration>) -> Vec<Committed> {
     let mut partitions = Committed::of_share_group(group, topics);
     for partition in &mut partitions {
-        partition.activity.has_members = has_members;
+        partition.activity.since_last_member = since_last_member;
     }
     partitions
 }

@@ -186,7 +186,10 @@ impl<K: Kind> Coordinator<K> {
     }
 
     /// Has every owner call `look` with its shards, and returns the results. Blocks: not for tasks.
-    pub(crate) fn inspect<T: Send + 'static>(&self, look: fn(&Shards<K::Machine>) -> T) -> Vec<T> {
+    pub(crate) fn inspect<T: Send + 'static>(
+        &self,
+        look: impl Fn(&Shards<K::Machine>) -> T + Copy + Send + 'static,
+    ) -> Vec<T> {
         let results: Vec<_> = self.owners.iter().map(|owner| owner.inspect(look)).collect();
         // An owner that ended with the broker has no shards any more.
         results.into_iter().filter_map(|result| result.blocking_recv().ok()).collect()

@@ -66,11 +66,15 @@ pub(crate) struct FirstUnread {
     pub(crate) offset: Offset,
     /// Whether it is below the last stable offset, so that no open transaction holds it back.
     pub(crate) is_stable: bool,
+    /// How long it has been in the replica's log, at most; `None` if it came before the log was opened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) since_arrival_ms: Option<i64>,
 }
 
 impl FirstUnread {
-    fn at(unread: &Unread, offset: Offset) -> FirstUnread {
-        FirstUnread { offset, is_stable: offset < unread.reader.last_stable_offset() }
+    fn at(unread: &Unread, offset: Offset, now: WallMillis) -> FirstUnread {
+        let since_arrival_ms = unread.reader.arrived_not_before(offset).map(|arrived| now.0.saturating_sub(arrived.0));
+        FirstUnread { offset, is_stable: offset < unread.reader.last_stable_offset(), since_arrival_ms }
     }
 }
 
@@ -87,6 +91,12 @@ impl Backlog {
     /// age and no margin.
     pub(crate) fn has_unread_records(self) -> bool {
         self.lag > 0 && (self.first_unread.is_some() || self.age_seconds != Some(0.0) || self.margin_seconds.is_some())
+    }
+
+    /// How long the oldest unread record has waited for the group. A record can be old when it arrives.
+    pub(crate) fn waited_seconds(self) -> Option<f64> {
+        let since_arrival = self.first_unread.and_then(|first| first.since_arrival_ms).map(|ms| ms.max(0) as f64 / 1e3);
+        self.age_seconds.map(|age| since_arrival.map_or(age, |since_arrival| age.min(since_arrival)))
     }
 
     /// Time until retention deletes the oldest unread record, if the partition keeps growing by this many bytes per second.
@@ -140,7 +150,7 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
         let retention = *retention.or_insert_with_key(|topic_id| Retention::of(context, &image, *topic_id));
         let may_read = context.clock.monotonic().since(started) < READING_MAX;
         if let Oldest::Remote { offset, timestamp, kept } = oldest {
-            backlog.first_unread = Some(FirstUnread::at(&unread, offset));
+            backlog.first_unread = Some(FirstUnread::at(&unread, offset, now.wall));
             backlog.age_seconds = age(timestamp);
             retention.set_margins(&mut backlog, kept, now.wall);
             backlog.unread_bytes = retention.is_held.then_some(kept.bytes_after);
@@ -161,7 +171,7 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
             }
             match lag.unread.first(&unread, may_read).transpose()? {
                 Some(Some(first)) => {
-                    backlog.first_unread = Some(FirstUnread::at(&unread, first.offset));
+                    backlog.first_unread = Some(FirstUnread::at(&unread, first.offset, now.wall));
                     backlog.age_seconds = age(first.timestamp);
                     retention.set_margins(&mut backlog, unread.reader.kept(first.offset)?, now.wall);
                     backlog.unread_bytes = retention.is_held.then(|| unread.reader.bytes_from(first.offset));

@@ -8,10 +8,11 @@ use stream_types::lag::StuckRecord;
 use super::Backlog;
 use crate::coordinators::shards::Committed;
 
-/// The oldest unread record, if the group has members, and both the standstill and that record's age exceed `limit`.
+/// The first uncommitted record, if both the standstill and that record's wait exceed `limit`, and the group has had a
+/// member within `limit`.
 ///
-/// The standstill alone would report an idle partition with its first new record, and the age alone a group that
-/// replays old records.
+/// The standstill alone would report an idle partition with its first new record, and the wait alone a group that
+/// replays old records. The member need not be there now: it may be in a crash loop, or stopped for the skip.
 pub(super) fn record(
     image: &MetadataImage,
     limit: Duration,
@@ -20,8 +21,9 @@ pub(super) fn record(
 ) -> Option<StuckRecord> {
     let standstill_seconds = committed.activity.standstill?.seconds();
     let age_seconds = backlog.age_seconds?;
-    let is_overdue = standstill_seconds.min(age_seconds) > limit.as_secs_f64();
-    if !is_overdue || !committed.activity.has_members || !backlog.has_unread_records() {
+    let is_overdue = standstill_seconds.min(backlog.waited_seconds()?) > limit.as_secs_f64();
+    let had_member = committed.activity.since_last_member.is_some_and(|since| since <= limit);
+    if !is_overdue || !had_member || !backlog.has_unread_records() {
         return None;
     }
 

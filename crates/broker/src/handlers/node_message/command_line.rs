@@ -45,6 +45,7 @@ pub(super) fn backlogs(broker: &Arc<Broker>, request: &Request, kind: MessageKin
                 partition: lag.partition?,
                 lag: lag.backlog?.lag,
                 age_seconds: lag.backlog?.age_seconds,
+                waited_seconds: lag.backlog?.waited_seconds(),
                 standstill: lag.standstill,
                 stuck: lag.stuck.map(|record| *record),
             })

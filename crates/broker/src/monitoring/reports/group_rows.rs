@@ -76,6 +76,7 @@ pub(crate) fn empty_row(id: &str, group: &GroupReport) -> GroupRow {
         group: id.to_owned(),
         group_type: group.group_type.clone(),
         state: group.state.clone(),
+        is_lag_unknown: true,
         age_seconds: Some(0.0),
         growth: group.growth,
         ..GroupRow::default()
@@ -84,6 +85,7 @@ pub(crate) fn empty_row(id: &str, group: &GroupReport) -> GroupRow {
 
 /// Lags and losses add up; the oldest age, the nearest deletion and the longest standstill count.
 pub(crate) fn add(row: &mut GroupRow, position: &Position) {
+    row.is_lag_unknown = false;
     row.unknown_partitions += usize::from(position.lag.is_none());
     row.lag = row.lag.saturating_add(position.lag.unwrap_or(0));
     row.lost = row.lost.saturating_add(position.lost.unwrap_or(0));
@@ -152,7 +154,7 @@ fn position(reports: &Reports, rates: &HashMap<&str, f64>, lag: &GroupLag) -> Op
         standstill_seconds: lag.standstill.map(Standstill::seconds),
         is_standstill_lower_bound: lag.standstill.is_some_and(|standstill| standstill.is_lower_bound),
         have_commits_ceased: stuck.is_some()
-            || lag.standstill.is_some_and(|it| it.have_commits_ceased(backlog.age_seconds)),
+            || lag.standstill.is_some_and(|it| it.have_commits_ceased(backlog.waited_seconds())),
         stuck: stuck
             .map(|(standstill, record)| Box::new(StuckPartition::new(&lag.topic, partition, standstill, *record))),
         open_transaction: backlog.open_transaction.map(|open| OpenTransaction {

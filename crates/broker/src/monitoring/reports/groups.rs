@@ -1,17 +1,19 @@
 //! The groups that this broker coordinates, with their committed offsets. The console gets their lag from the partition leaders.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stream_admin::problems::{StuckMember, StuckPartition};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
 use stream_console::{Member, Rebalance};
 use stream_coordinator::{
-    AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups, OffsetActivity, RebalanceCause,
+    AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, GroupType, ListGroups, OffsetActivity,
+    RebalanceCause,
 };
 use stream_security::acl::ResourceType;
 use stream_types::lag::Standstill;
-use stream_types::{Offset, PartitionIndex, Uuid};
+use stream_types::{InFlight, Offset, PartitionIndex, Uuid};
 
 use super::{GroupScope, Report, Reporter};
 use crate::broker::Broker;
@@ -43,6 +45,9 @@ pub(crate) struct GroupReport {
     /// One for each offset of `committed`, in that order. Empty for a share group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) activity: Vec<ReportedActivity>,
+    /// How long it has been without members, if it is known to have had some.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) since_last_member: Option<Duration>,
     /// Topics that its members subscribe to, and in which it has no committed offset.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) uncommitted_topics: Vec<String>,
@@ -55,7 +60,8 @@ pub(crate) struct GroupReport {
 impl GroupReport {
     /// Of the offset at this index, counted through all topics of `committed`.
     pub(crate) fn activity_at(&self, index: usize) -> OffsetActivity {
-        let mut activity = OffsetActivity { has_members: self.state != "Empty", ..OffsetActivity::default() };
+        let since_last_member = if self.state == "Empty" { self.since_last_member } else { Some(Duration::ZERO) };
+        let mut activity = OffsetActivity { since_last_member, ..OffsetActivity::default() };
         if let Some(&ReportedActivity(seconds, is_lower_bound, is_pending)) = self.activity.get(index) {
             activity.standstill = Some(Standstill { millis: (seconds * 1e3).round() as u64, is_lower_bound });
             activity.is_pending = is_pending;
@@ -63,17 +69,22 @@ impl GroupReport {
         activity
     }
 
-    /// The report must have the members.
-    pub(crate) fn name_member(&self, stuck: &mut StuckPartition) {
+    /// The report must have the members. `in_flight` is what the leaders report of this group.
+    pub(crate) fn name_member<'a>(&self, stuck: &mut StuckPartition, in_flight: impl Iterator<Item = &'a InFlight>) {
+        let stuck_member = |member: &Member| StuckMember {
+            id: member.id.clone(),
+            client_id: member.client_id.clone(),
+            host: member.host.clone(),
+        };
+        if self.group_type == GroupType::Share.name() {
+            return stuck.set_holder(in_flight, self.members.iter().map(stuck_member));
+        }
+
         let (topic, partition) = (stuck.topic.clone(), stuck.partition);
         let assigned = self.members.iter().filter(|member| {
             member.assignment.iter().any(|(name, partitions)| *name == topic && partitions.contains(&partition))
         });
-        stuck.set_member(assigned.map(|member| StuckMember {
-            id: member.id.clone(),
-            client_id: member.client_id.clone(),
-            host: member.host.clone(),
-        }));
+        stuck.set_member(assigned.map(stuck_member));
     }
 
     /// Keeps `activity` in step with `committed`.
@@ -131,6 +142,11 @@ impl Reporter<'_> {
     pub(super) fn add_members(self, ids: &[String], report: &mut Report) {
         for id in ids.iter().filter(|id| self.sees(ResourceType::Group, id)) {
             self.describe(id, report);
+
+            let in_flight = self.broker.queues.in_flight(id, &|topic: &str| self.sees(ResourceType::Topic, topic));
+            if !in_flight.is_empty() {
+                report.in_flight_by_group.insert(id.clone(), in_flight);
+            }
         }
     }
 
@@ -259,6 +275,9 @@ fn add_offsets(report: &mut Report, page: &[Committed]) {
 
         group.activity = offsets.iter().filter_map(|offset| reported_activity(offset.activity)).collect();
         group.activity.shrink_to_fit();
+        if group.state == "Empty" {
+            group.since_last_member = offsets[0].activity.since_last_member;
+        }
     }
 }
 

@@ -142,6 +142,9 @@ pub(crate) struct Report {
     pub(crate) group_shards: Vec<i32>,
     /// For one share group, in the partitions that this broker leads.
     pub(crate) in_flight: Vec<InFlight>,
+    /// The locks of the share groups in [`Query::members_of`], in the partitions that this broker leads.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) in_flight_by_group: BTreeMap<String, Vec<InFlight>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) queues: Vec<stream_admin::queues::QueueActivity>,
     /// The keys that are set on that group.

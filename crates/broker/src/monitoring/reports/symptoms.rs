@@ -96,11 +96,12 @@ fn name_stuck_members(viewer: &Viewer, reports: &Reports, groups: &mut [GroupRow
 
     // A broker that has just failed to report would make the page wait a second time.
     let has_reported = |node| reports.reports.contains_key(&node);
-    let described = gather_from(viewer, &Query { members_of, ..Query::default() }, has_reported);
-    let described = reported(&described);
+    let gathered = gather_from(viewer, &Query { members_of, ..Query::default() }, has_reported);
+    let described = reported(&gathered);
     for group in groups {
         if let (Some(stuck), Some(report)) = (&mut group.longest_stuck, described.get(group.group.as_str())) {
-            report.name_member(stuck);
+            let in_flight = gathered.reports.values().filter_map(|leader| leader.in_flight_by_group.get(&group.group));
+            report.name_member(stuck, in_flight.flatten());
         }
     }
 }

@@ -171,7 +171,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("hanzo.group.stuck.ms", "900000")
         .from(1000)
         .honoured()
-        .doc("The standstill and the age of the oldest unread record beyond which a group with members is stuck.")
+        .doc("A group is stuck once a record has waited this long for a commit, if the group had a member in that time.")
         .note("Give all brokers the same value (docs/operations.md)."),
     string("hanzo.http.health.auth", "open")
         .one_of(&["open", "required"])
