@@ -165,7 +165,7 @@ def test_pages_are_live(browser, filled):
     producer = Producer(filled.client())
     producer.produce("many-001", "x")
     producer.flush(SECONDS)
-    wait_for(lambda: "Records\n1\n" in browser.text(), SECONDS, browser.text)
+    wait_for(lambda: "Records\nup to 1\n" in browser.text(), SECONDS, browser.text)
 
 
 def test_keys_find_names_and_change_pages(browser):

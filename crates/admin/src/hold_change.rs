@@ -123,7 +123,9 @@ impl HoldChange {
         if added.is_empty() {
             return notes;
         }
-        let Ok(Ok(listed)) = timeout(GROUPS_WAIT_MAX, client.list_groups()).await else { return notes };
+        let Ok(Ok(listed)) = timeout(GROUPS_WAIT_MAX, client.list_groups()).await else {
+            return vec!["whether the added groups exist could not be checked: the groups were not listed".to_owned()];
+        };
         for group in added {
             let (found, name) = (listed.iter().find(|listed| listed.group_id == group), escaped(group));
             let skips = found.is_none_or(ListedGroup::is_share) && !starts_at_earliest(client, group).await;

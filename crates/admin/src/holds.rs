@@ -47,6 +47,20 @@ impl GroupHold {
         GroupHold::decode_all(client.topic_holds(topic).await).unwrap_or_default()
     }
 
+    /// Whether the topic's retention waits for the group.
+    ///
+    /// # Errors
+    /// A clause for a preview, which says that this could not be checked.
+    pub async fn exists(client: &Client, topic: &str, group: &str) -> Result<bool, String> {
+        match GroupHold::decode_all(client.topic_holds(topic).await) {
+            Ok(holds) => Ok(holds.iter().any(|hold| hold.group == group)),
+            Err(error) => Err(format!(
+                "whether retention of topic {topic} waits for the group could not be checked: {}",
+                crate::error::short_reason(&error)
+            )),
+        }
+    }
+
     /// `group billing holds 41 MB (1200 records) of topic usage beyond its retention`
     pub fn text(&self) -> String {
         let (group, size) = (escaped(&self.group), bytes(self.held_bytes.cast_signed()));
@@ -90,7 +104,7 @@ pub fn reset_warning(topic: &str, group: &str, plan: &ResetPlan) -> Option<Strin
     let (group, skipped) = (escaped(group), plan.skipped(topic));
     let records = if skipped == 1 { "record" } else { "records" };
     (skipped > 0).then(|| {
-        format!("retention of topic {topic} waits for group {group}, and will no longer keep the {skipped} {records} that this reset skips")
+        format!("retention of topic {topic} waits for group {group}, and will no longer keep up to {skipped} {records} that this reset skips")
     })
 }
 

@@ -8,6 +8,7 @@ pub mod hold_change;
 pub mod holds;
 pub mod impact;
 pub mod loss;
+pub mod loss_schedule;
 pub mod moving;
 pub mod offset_deletion;
 pub mod offset_reset;
@@ -23,5 +24,6 @@ pub mod text;
 pub mod time;
 pub mod undo;
 pub mod units;
+pub mod validation;
 
 pub use error::AdminError;

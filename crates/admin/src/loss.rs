@@ -1,22 +1,25 @@
 //! What a change deletes: records, bytes, and how many of the records each group has not read.
 //!
-//! Retention deletes whole segments, once their newest record is old enough, and offsets may have no record. So every count is an upper
-//! bound. What cannot be counted is named, never taken for zero.
+//! Offsets may have no record, so every count is an upper bound. What cannot be counted is named, never taken for zero.
+//! A record beyond a new retention counts as lost even if its segment stays for a while: the schedule says when it goes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_client::{Client, ClientError, OffsetSpec, Topic, wall_millis};
+use stream_client::{
+    Client, ClientError, OffsetSpec, Operation, RetentionForecast, RetentionQuery, Topic, wall_millis,
+};
 use tokio::time::timeout;
 
 use crate::error::short_reason;
 use crate::hold_change::HoldChange;
 use crate::impact::{DeletedRange, Deletion, TRAFFIC_WINDOW_MS};
+use crate::loss_schedule::{LaterLoss, LossSchedule};
 use crate::problems::{Committed, Sizes, add_sizes, committed};
 use crate::retention::Retention;
 use crate::text::{bytes, escaped};
 
-/// How long sizes and committed offsets are waited for: a broker that has just died is still listed.
+/// How long sizes, forecasts and committed offsets are waited for: a broker that has just died is still listed.
 const DETAILS_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Records that a change deletes.
@@ -28,6 +31,8 @@ pub struct Loss {
     pub bytes: Option<i64>,
     /// Groups, and how many of these records each has not read.
     pub unread: Vec<(String, i64)>,
+    /// When they go.
+    pub schedule: LossSchedule,
 }
 
 /// A loss, as far as it could be counted.
@@ -41,6 +46,8 @@ pub struct LossEstimate {
     pub lacks_sizes: bool,
     /// Whether the committed offsets of groups could not be read.
     pub lacks_groups: bool,
+    /// Whether ACLs may hide groups from the user.
+    pub may_hide_groups: bool,
     /// Groups with committed offsets in the topic.
     pub groups: BTreeSet<String>,
     /// The offsets behind the counts, which a confirmation compares.
@@ -56,10 +63,11 @@ pub struct LossCounter<'a> {
     /// By broker; empty if it does not report them.
     sizes: BTreeMap<i32, Sizes>,
     committed: Option<Result<Committed, ()>>,
+    sees_all_groups: Option<bool>,
 }
 
 /// A partition's log.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Log {
     start: i64,
     end: i64,
@@ -70,14 +78,17 @@ struct Log {
     held_from: Option<i64>,
     /// The first offset on the leader's disk, if tiering is turned off.
     local_start: Option<i64>,
+    /// None if the leader was not asked, or did not tell.
+    forecast: Option<RetentionForecast>,
 }
 
 impl Loss {
-    /// `up to 1,200 records (41 MB); group billing has not read 12 of them`
+    /// `up to 1,200 records (41 MB), all at the next retention check; group billing has not read 12 of them`
     pub fn text(&self) -> String {
         let size = self.bytes.map(|size| format!(" ({})", bytes(size))).unwrap_or_default();
         let plural = if self.records == 1 { "" } else { "s" };
         let mut text = format!("up to {} record{plural}{size}", grouped(self.records));
+        text.push_str(&self.schedule.text(wall_millis()));
         for (group, records) in &self.unread {
             text.push_str(&format!("; group {} has not read {} of them", escaped(group), grouped(*records)));
         }
@@ -86,7 +97,7 @@ impl Loss {
 }
 
 impl LossEstimate {
-    /// Whether records are, or may be, lost.
+    /// Whether records are, or may be, lost: at once, or only when their segments expire.
     pub fn is_loss(&self) -> bool {
         self.loss.records > 0 || !self.uncounted.is_empty()
     }
@@ -98,14 +109,29 @@ impl LossEstimate {
             format!("the records of partition{plural} {list} could not be counted: {reason}")
         });
         let sizes = self.lacks_sizes.then(|| "partition sizes are unknown, so every record is counted".to_owned());
-        uncounted.chain(sizes).collect()
+        uncounted.chain(sizes).chain(self.groups_caveat().map(str::to_owned)).collect()
+    }
+
+    /// Why groups that have not read the lost records may be missing.
+    fn groups_caveat(&self) -> Option<&'static str> {
+        if !self.is_loss() {
+            None
+        } else if self.lacks_groups {
+            Some(
+                "whether groups have read these records could not be checked: a coordinator refused, or did not respond in time",
+            )
+        } else if self.may_hide_groups {
+            Some("groups that you may not describe were not checked; listing all needs Describe on the cluster")
+        } else {
+            None
+        }
     }
 }
 
 impl LossCounter<'_> {
     /// A counter that has requested nothing yet.
     pub fn new(client: &Client) -> LossCounter<'_> {
-        LossCounter { client, sizes: BTreeMap::new(), committed: None }
+        LossCounter { client, sizes: BTreeMap::new(), committed: None, sees_all_groups: None }
     }
 
     /// What these partitions lose when their retention changes. [`Retention::NOTHING`] stands for deleting all records.
@@ -121,7 +147,7 @@ impl LossCounter<'_> {
         self.under_hold(topic, before, after, &HoldChange::default()).await
     }
 
-    /// The same without the records that named groups keep.
+    /// What these partitions lose when their retention changes, without the records that named groups keep.
     ///
     /// # Errors
     /// As [`LossCounter::of`].
@@ -165,6 +191,10 @@ impl LossCounter<'_> {
             add_local_starts(client, &topic.name, &mut logs, &mut estimate).await;
             estimate.loss = count(&logs, after, committed);
         }
+        if is_stricter && after != Retention::NOTHING && !estimate.is_only_tiering {
+            Box::pin(add_forecasts(client, topic, &mut logs, after)).await;
+            estimate.loss = Loss { schedule: schedule(&logs, after), ..count(&logs, after, committed) };
+        }
 
         let held = logs.values().filter(|log| log.held_from.is_some()).count();
         let is_unread =
@@ -182,7 +212,18 @@ impl LossCounter<'_> {
         if is_stricter && estimate.loss.records > 0 {
             self.add_traffic(&topic.name, &logs, &mut estimate.deletion).await;
         }
+        estimate.may_hide_groups = estimate.is_loss() && !self.sees_all_groups().await;
         Ok(estimate)
+    }
+
+    /// ListGroups leaves out without a word what the user may not describe.
+    async fn sees_all_groups(&mut self) -> bool {
+        if self.sees_all_groups.is_none() {
+            let may_describe =
+                Box::pin(timeout(DETAILS_WAIT_MAX, self.client.may_on_cluster(Operation::Describe))).await;
+            self.sees_all_groups = Some(matches!(may_describe, Ok(Some(true))));
+        }
+        self.sees_all_groups == Some(true)
     }
 
     /// A partition that does not respond counts as idle, which only makes a confirmation stricter.
@@ -226,10 +267,7 @@ impl LossCounter<'_> {
             let (Some(start), Some(end)) = (starts.get(&index), ends.get(&index)) else { continue };
             let young = young.get(&index).map(|found| if found.offset < 0 { end.offset } else { found.offset });
             let size_bytes = self.size(topic, index).await;
-            logs.insert(
-                index,
-                Log { start: start.offset, end: end.offset, young, size_bytes, held_from: None, local_start: None },
-            );
+            logs.insert(index, Log { start: start.offset, end: end.offset, young, size_bytes, ..Log::default() });
         }
         Ok(logs)
     }
@@ -267,7 +305,13 @@ impl Log {
         };
         let by_limits = by_age.max(by_size).min(self.held_from.unwrap_or(self.end)).max(self.start);
         // No hold keeps the records that are only in the store.
-        by_limits.max(self.local_start.unwrap_or(self.start))
+        // The share by size assumes records of equal size, so the leader may know of more.
+        by_limits.max(self.local_start.unwrap_or(self.start)).max(self.floor_now())
+    }
+
+    /// The first record that stays at the next retention check, as far as the leader has told.
+    fn floor_now(self) -> i64 {
+        self.forecast.map_or(self.start, |forecast| forecast.deleted_to.min(self.end).max(self.start))
     }
 
     fn deleted(self, retention: Retention) -> DeletedRange {
@@ -296,6 +340,50 @@ async fn add_local_starts(client: &Client, topic: &str, logs: &mut BTreeMap<i32,
     for (index, log) in logs {
         log.local_start = offsets.found.get(index).map(|found| found.offset.min(log.end));
     }
+}
+
+/// Asks the leaders when the records beyond the limits go.
+async fn add_forecasts(client: &Client, topic: &Topic, logs: &mut BTreeMap<i32, Log>, retention: Retention) {
+    let mut by_leader: BTreeMap<i32, Vec<RetentionQuery>> = BTreeMap::new();
+    for partition in &topic.partitions {
+        let Some(log) = logs.get(&partition.index) else { continue };
+        let is_too_large = retention.bytes.is_some() && log.size_bytes > retention.bytes;
+        if log.floor(retention) > log.start || is_too_large {
+            by_leader.entry(partition.leader).or_default().push(RetentionQuery {
+                topic: topic.name.clone(),
+                partition: partition.index,
+                retention_ms: retention.millis,
+                retention_bytes: retention.bytes,
+                is_tiered: retention.is_tiered,
+                held_from: log.held_from,
+                expired_to: log.floor(retention),
+            });
+        }
+    }
+
+    for (leader, queries) in by_leader {
+        // A partition without a forecast makes the schedule unknown.
+        let Ok(Ok(forecasts)) = timeout(DETAILS_WAIT_MAX, client.forecast_retention(leader, &queries)).await else {
+            continue;
+        };
+        for (query, forecast) in queries.iter().zip(forecasts) {
+            logs.entry(query.partition).and_modify(|log| log.forecast = forecast);
+        }
+    }
+}
+
+fn schedule(logs: &BTreeMap<i32, Log>, retention: Retention) -> LossSchedule {
+    let mut later = LaterLoss::default();
+    let mut has_rest = false;
+    for log in logs.values().filter(|log| log.floor(retention) > log.start) {
+        let Some(forecast) = log.forecast else { return LossSchedule::Unknown };
+        later.records_now += log.floor_now() - log.start;
+        if log.floor_now() < log.floor(retention) {
+            has_rest = true;
+            later.add_rest(forecast);
+        }
+    }
+    if has_rest { LossSchedule::Later(later) } else { LossSchedule::Now }
 }
 
 /// `whole * part / of`, without overflow.
@@ -341,7 +429,7 @@ mod tests {
 
     /// Records, bytes, and records that a group at offset 130 has not read.
     fn lost(young: Option<i64>, limit: Option<i64>, size_bytes: Option<i64>) -> (i64, i64, i64) {
-        let log = Log { start: 100, end: 200, young, size_bytes, held_from: None, local_start: None };
+        let log = Log { start: 100, end: 200, young, size_bytes, ..Log::default() };
         let retention = Retention { bytes: limit, ..Retention::default() };
         let loss = count(&BTreeMap::from([(0, log)]), retention, &[("billing".to_owned(), 0, 130)]);
         (loss.records, loss.bytes.unwrap_or(0), loss.unread.first().map_or(0, |one| one.1))
@@ -357,6 +445,15 @@ mod tests {
         assert_eq!(lost(None, Some(400), size), (60, 600, 30));
         assert_eq!(lost(Some(120), Some(400), size), (60, 600, 30));
         assert_eq!(lost(None, Some(0), size), (100, 1000, 70));
+    }
+
+    #[test]
+    fn groups_that_could_not_be_checked_are_a_caveat_of_a_loss() {
+        let mut estimate = LossEstimate { lacks_groups: true, ..LossEstimate::default() };
+        assert!(estimate.caveats().is_empty());
+
+        estimate.loss.records = 2;
+        assert!(estimate.caveats()[0].starts_with("whether groups have read these records could not be checked"));
     }
 
     #[test]

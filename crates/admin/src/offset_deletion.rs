@@ -51,11 +51,13 @@ impl OffsetDeletion {
         }
         let key = if is_share { "share.auto.offset.reset" } else { "auto.offset.reset" };
         let mut warnings = vec![format!("if the group consumes {topic} again, {key} decides where it starts")];
-        if GroupHold::of_topic(client, topic).await.iter().any(|hold| hold.group == group) {
-            warnings.push(format!(
+        match GroupHold::exists(client, topic, group).await {
+            Ok(true) => warnings.push(format!(
                 "retention of topic {topic} waits for group {}, which without offsets holds every record until you remove it from {GROUPS_KEY}",
                 escaped(group)
-            ));
+            )),
+            Ok(false) => {}
+            Err(unchecked) => warnings.push(unchecked),
         }
         Ok(OffsetDeletion { group: group.to_owned(), topic: topic.to_owned(), is_share, offsets, warnings })
     }

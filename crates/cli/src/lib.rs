@@ -34,6 +34,7 @@ mod registry;
 mod schemas;
 mod topics;
 mod users;
+mod validation;
 mod watch;
 
 use stream_admin::{loss, moving, retention, time, units};

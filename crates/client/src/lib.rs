@@ -61,6 +61,7 @@ pub use admin::list_partition_reassignments::Reassignment;
 pub use admin::lost_records::LostRecords;
 pub use admin::offset_fetch::CommittedOffset;
 pub use admin::pending_offsets::PendingOffsets;
+pub use admin::previews::{RetentionForecast, RetentionQuery};
 pub use admin::producers::ActiveProducer;
 pub use admin::restore_topic::{
     PLANNING_MAX, RestoreProgress, RestoreRefusal, RestoreReport, RestoreTopic, RestoredPartition,

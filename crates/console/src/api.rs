@@ -199,7 +199,11 @@ const ROUTES: &[Route] = &[
             ("offset", "integer", "With `offset`."),
             ("topic", "string", "Only this topic."),
             ("partition", "integer", "Only this partition of `topic`."),
-            ("offsets", "array", "Instead of `to`: `TOPIC:PARTITION=OFFSET` for each partition."),
+            (
+                "offsets",
+                "array",
+                "Instead of `to`: `TOPIC:PARTITION=OFFSET` for each partition. `none` deletes an offset.",
+            ),
             EXECUTE,
         ],
         gives: of::<Effect>,

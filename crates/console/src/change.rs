@@ -123,8 +123,8 @@ pub enum ResetTarget {
     Shift(i64),
     /// One offset for all partitions.
     Offset(i64),
-    /// An offset for each topic and partition.
-    Each(BTreeMap<(String, i32), i64>),
+    /// An offset for each topic and partition; `None` deletes the committed one.
+    Each(BTreeMap<(String, i32), Option<i64>>),
 }
 
 /// How far a request takes a change.
@@ -172,9 +172,9 @@ pub struct Effect {
     /// With status 409: why a plan was not executed. The other fields are a new preview.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// Whether the only warning is that tiering is turned off, for which the API needs no `confirm`.
+    /// Whether the API needs no `confirm` despite the warnings: they are only that tiering is turned off, or that a subject has no schema.
     #[serde(skip)]
-    pub is_only_tiering: bool,
+    pub is_api_exempt: bool,
     /// The offsets that a confirmation applies, whatever has been produced or committed since. Of a
     /// reassignment: the sizes that it was planned with.
     #[serde(skip)]
@@ -193,8 +193,18 @@ pub struct Moved {
     pub partition: i32,
     /// The committed offset; without one, the log start offset.
     pub before: i64,
-    /// The new offset.
+    /// The committed offset, if there is one.
+    pub committed: Option<i64>,
+    /// The new offset; -1 if the committed offset is deleted.
     pub after: i64,
+    /// How many offsets of the log the group skips; negative if it reads them again. Not every offset has a record.
+    /// None without a committed offset before or after, because `auto.offset.reset` decides then.
+    pub skipped_offsets: Option<i64>,
+}
+
+impl Moved {
+    /// In [`Moved::after`] and in [`Effect::pinned`].
+    pub const DELETED: i64 = -1;
 }
 
 /// Why a change was refused or failed.
@@ -321,7 +331,11 @@ fn reset_target(fields: &Fields) -> Result<ResetTarget, String> {
         let offset = |line: &String| {
             let (place, offset) = line.rsplit_once('=')?;
             let (topic, partition) = place.rsplit_once(':')?;
-            Some(((topic.to_owned(), partition.parse().ok()?), offset.trim().parse().ok()?))
+            let offset = match offset.trim() {
+                "none" => None,
+                number => Some(number.parse::<i64>().ok()?),
+            };
+            Some(((topic.to_owned(), partition.parse().ok()?), offset))
         };
         let offsets: Option<_> = each.iter().map(offset).collect();
         return Ok(ResetTarget::Each(offsets.ok_or("Write one offset per line: TOPIC:PARTITION=OFFSET.")?));

@@ -77,7 +77,7 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
     let may_warn = !matches!(step, Step::Confirm(token) if !token.ends_with(Step::WARNED));
     if step != Step::Preview && change.confirmation(may_warn).is_some_and(|name| fields.text("confirm") != Some(name)) {
         let effect = run(Step::Preview)?;
-        let is_exempt = asked.is_json() && effect.is_only_tiering;
+        let is_exempt = asked.is_json() && effect.is_api_exempt;
         if let Some(name) = change.confirmation(!effect.warnings.is_empty() && !is_exempt) {
             let why = format!("Nothing was changed. To confirm, type the name {name}.");
             return match asked.is_json() {
@@ -214,16 +214,28 @@ fn result(asked: &Asked, title: &str, effect: &Effect, actions: &Html) -> Respon
     asked.page(StatusCode::OK, &Page { title: title.to_owned(), live: Html::default(), still })
 }
 
-/// A form that resets the group to its previous offsets.
+/// A form that resets the group to its previous offsets, and deletes those that it did not have.
 fn undo(asked: &Asked, group: &str, effect: &Effect) -> Html {
-    let before = effect.offsets.iter().map(|moved| format!("{}:{}={}", moved.topic, moved.partition, moved.before));
+    let may_delete = asked.may(Action::DeleteOffsets(group));
+    let mut before = Vec::new();
+    for Moved { topic, partition, committed, .. } in &effect.offsets {
+        match committed {
+            Some(offset) => before.push(format!("{topic}:{partition}={offset}")),
+            None if may_delete => before.push(format!("{topic}:{partition}=none")),
+            None => {}
+        }
+    }
+
     html! {
+        @if before.len() < effect.offsets.len() {
+            p.note { "The reset of partitions without an old offset cannot be undone: that needs Delete on the group." }
+        }
         form.fields method="post" action=(path(&["groups", group, "offsets"])) {
             (asked.form_key())
-            input type="hidden" name="offsets" value=(before.collect::<Vec<_>>().join("\n"));
+            input type="hidden" name="offsets" value=(before.join("\n"));
             div.buttons {
                 a href=(path(&["groups", group])) { "Back to the group" }
-                button type="submit" { "Undo" }
+                @if !before.is_empty() { button type="submit" { "Undo" } }
             }
         }
     }
@@ -248,30 +260,34 @@ const OFFSETS: &[Column<Moved>] = &[
         key: "before",
         title: "Old offset",
         is_number: true,
-        order: |a, b| a.before.cmp(&b.before),
-        cell: |row| html! { (row.before) },
+        order: |a, b| a.committed.cmp(&b.committed),
+        cell: |row| html! { @if let Some(committed) = row.committed { (committed) } @else { "none" } },
     },
     Column {
         key: "after",
         title: "New offset",
         is_number: true,
         order: |a, b| a.after.cmp(&b.after),
-        cell: |row| html! { (row.after) },
+        cell: |row| html! { @if row.after == Moved::DELETED { "none" } @else { (row.after) } },
     },
     Column {
         key: "records",
         title: "Records",
         is_number: false,
-        order: |a, b| (a.after - a.before).cmp(&(b.after - b.before)),
+        order: |a, b| a.skipped_offsets.cmp(&b.skipped_offsets),
         cell: difference,
     },
 ];
 
 fn difference(row: &Moved) -> Html {
-    let records = count(row.after.abs_diff(row.before));
-    html! {
-        @if row.after < row.before { (records) " consumed again" } @else if row.after > row.before { (records) " skipped" } @else { "unchanged" }
-    }
+    let text = match row.skipped_offsets {
+        None if row.after == Moved::DELETED => "auto.offset.reset decides".to_owned(),
+        None => "the group starts here".to_owned(),
+        Some(0) => "unchanged".to_owned(),
+        Some(offsets) if offsets < 0 => format!("up to {} consumed again", count(offsets.unsigned_abs())),
+        Some(offsets) => format!("up to {} skipped", count(offsets.unsigned_abs())),
+    };
+    html! { (text) }
 }
 
 fn summary(effect: &Effect) -> Html {

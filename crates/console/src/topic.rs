@@ -198,7 +198,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
         }
         (banner(&topic.missing))
         dl.figures {
-            (figure("Records", &total(row, count(row.records)), &Html::default()))
+            (figure("Records", &super::topics::records(row), &html! { "counted by offsets" }))
             (figure("Records in", &format!("{}/s", per_second(row.messages_in)), &html! { a href=(history) { "History" } }))
             (figure("Size", &total(row, size(row.bytes)), &html! { "per replica; replication factor\u{a0}" (row.replicas) }))
             @if row.remote_bytes > 0 {

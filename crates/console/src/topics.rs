@@ -39,7 +39,7 @@ const COLUMNS: &[Column<TopicRow>] = &[
         title: "Records",
         is_number: true,
         order: |a, b| a.records.cmp(&b.records),
-        cell: |row| html! { (total(row, count(row.records))) },
+        cell: |row| html! { (records(row)) },
     },
     Column {
         key: "in",
@@ -164,6 +164,15 @@ pub(super) fn total(row: &TopicRow, sum: String) -> String {
         0 => sum,
         unknown if unknown == row.partitions => "unknown".to_owned(),
         _ => format!("at least {sum}"),
+    }
+}
+
+/// A topic's records are counted by offsets, and markers, aborted records and compaction leave offsets without one.
+pub(super) fn records(row: &TopicRow) -> String {
+    match (row.unknown_partitions, row.records) {
+        (0, 0) => "0".to_owned(),
+        (0, offsets) => format!("up to {}", count(offsets)),
+        (_, offsets) => total(row, format!("{} offsets", count(offsets))),
     }
 }
 

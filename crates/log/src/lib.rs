@@ -61,6 +61,7 @@ pub use retention::empty_offsets::Expiry;
 pub use retention::forecast::{RetentionLimits, forecast_retention};
 pub use retention::grace::ExpiredBatch;
 pub use retention::oldest_unread::{FirstRecord, Kept};
+pub use retention::retained::RetainedSegment;
 pub use retention::{Removal, RetentionHold, RetentionRole};
 pub use retention::{group_holds, hard_links};
 pub use segment_checkpoint::{CheckpointWork, StagedCheckpoint, SyncedCheckpoint};

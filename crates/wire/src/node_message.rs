@@ -47,6 +47,8 @@ pub enum Permission {
     DescribeGroup,
     /// Describe on the topic that the content names.
     DescribeTopic,
+    /// Describe on the topics that the request covers, which its handler checks.
+    DescribeTopics,
     /// Read on the topics that the request covers, which its handler checks.
     ReadTopics,
 }
@@ -217,6 +219,10 @@ kinds! {
     106 ScramSalts: Any, AlterCluster, Apply;
     /// Whether stored SCRAM credentials are of the sender's passwords. It tests guesses, so it needs the right to replace them.
     107 ComparePasswords: Broker, AlterCluster, Apply;
+    /// What another retention would delete of some partitions, and when, for their leader.
+    108 ForecastRetention: Any, DescribeTopics, Apply;
+    /// Whether subjects have a schema to validate with.
+    109 HaveSchemas: Broker, DescribeTopics, Apply;
     /// Starts, promotes or demotes mirror topics, for the mirror coordinator.
     110 MirrorChange: Broker, AlterCluster, Apply;
     /// The state of all mirrors, for the mirror coordinator.

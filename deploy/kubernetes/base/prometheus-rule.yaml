@@ -274,7 +274,7 @@ spec:
           for: 2m
           labels: {severity: warning}
           annotations:
-            summary: "group {{ $labels.group }} has members, but does not get past a record of {{ $labels.topic }}"
+            summary: "group {{ $labels.group }} does not get past a record of {{ $labels.topic }}"
             runbook: docs/operations.md#a-stuck-consumer
             action: "`hanzo-stream groups describe {{ $labels.group }}` names the record and the member. Read that member's log."
 

@@ -157,7 +157,7 @@ impl ResetPlan {
     /// How many of a topic's offsets the group will not read.
     pub fn skipped(&self, topic: &str) -> i64 {
         let own = self.planned.iter().filter(|planned| planned.topic == topic);
-        own.map(|planned| (planned.offset - planned.committed.unwrap_or(0).max(planned.earliest)).max(0)).sum()
+        own.map(|planned| planned.skipped().max(0)).sum()
     }
 
     async fn look_up(

@@ -44,8 +44,18 @@ pub struct Planned {
     pub committed: Option<i64>,
     /// The log start offset.
     pub earliest: i64,
+    /// The high watermark.
+    pub latest: i64,
     /// The new offset.
     pub offset: i64,
+}
+
+impl Planned {
+    /// How many offsets of the log the group skips; negative if it reads them again. Not every offset has a record.
+    /// Without a committed offset, it counts from the log start.
+    pub fn skipped(&self) -> i64 {
+        self.offset - self.committed.unwrap_or(self.earliest).min(self.latest).max(self.earliest)
+    }
 }
 
 /// The new offset of each partition, never outside of what the partition holds. A shift needs an offset to start from:
@@ -69,6 +79,7 @@ pub(super) fn plan_partition(known: &PartitionOffsets, destination: Destination)
         partition: known.partition,
         committed: known.committed,
         earliest: known.earliest,
+        latest: known.latest,
         offset: wanted.min(known.latest).max(known.earliest),
     })
 }
@@ -105,6 +116,15 @@ mod tests {
         check(Destination::Shift(i64::MIN), Some(50), None, Some(10));
         check(Destination::Shift(i64::MAX), Some(50), None, Some(100));
         check(Destination::Time(1), None, None, Some(100));
+    }
+
+    #[test]
+    fn only_offsets_in_the_log_are_skipped_or_read_again() {
+        let skipped = |committed, offset| {
+            Planned { topic: "t".into(), partition: 0, committed: Some(committed), earliest: 90, latest: 100, offset }
+                .skipped()
+        };
+        assert_eq!([skipped(10, 100), skipped(10, 90), skipped(95, 92), skipped(500, 90)], [10, 0, -3, -10]);
     }
 
     #[test]

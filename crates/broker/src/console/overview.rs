@@ -21,7 +21,13 @@ pub(super) fn overview(pages: &Pages) -> Overview {
     // A report has the rates of only those topics that the user may describe.
     let rates: Vec<Rates> = match pages.sees_cluster() {
         true => reports.reports.values().map(|report| report.rates).collect(),
-        false => reports.reports.values().flat_map(|report| report.topic_rates.values().copied()).collect(),
+        false => {
+            let topics = reports.reports.values().flat_map(|report| &report.topic_rates);
+            topics
+                .filter(|(name, _)| !stream_metadata::image::is_internal_topic(name))
+                .map(|(_, rates)| *rates)
+                .collect()
+        }
     };
     let total = |rate: fn(Rates) -> f64| rates.iter().fold(0.0, |sum, rates| sum + rate(*rates));
     let topics = || image.topics().iter().filter(|topic| !topic.is_internal() && pages.sees_topic(&topic.name));

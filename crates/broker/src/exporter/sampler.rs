@@ -64,7 +64,7 @@ pub(super) async fn keep_history(broker: &Arc<Broker>) {
 impl Sampler {
     fn take(&mut self, broker: &Arc<Broker>) -> Sample {
         let now = broker.clock.monotonic();
-        let [records_in, bytes_in, bytes_out] = self.throughput(now, broker.metrics.totals());
+        let [records_in, bytes_in, bytes_out] = self.throughput(now, broker.metrics.client_totals());
         let [produce, fetch] = ["Produce", "Fetch"].map(|api| {
             let known = broker.metrics.latencies().find(|(name, _)| *name == api);
             known.map(|(_, latency)| latency.counts).unwrap_or_default()
@@ -74,7 +74,7 @@ impl Sampler {
         let [fetch_median, fetch_p99] = percentiles(fetch_before, fetch);
         self.groups.ask(broker, now);
         let lag = self.groups.lags.iter().map(|(_, lag)| lag).sum();
-        let topics = broker.metrics.topics().into_iter();
+        let topics = broker.metrics.last_minute().into_iter();
         let disks = broker.disk_space.known().filter_map(|(path, _, _)| {
             let space = broker.host.space(path).ok().flatten()?;
             Some((path.to_string_lossy().into(), space.free_bytes as f32))
@@ -86,7 +86,7 @@ impl Sampler {
                 .iter()
                 .map(|usage| (usage.series_name(), usage.bytes as f32))
                 .collect(),
-            topics: topics.map(|(topic, _, rates)| (topic, rates.messages_in as f32)).collect(),
+            topics: topics.map(|(topic, rates)| (topic, rates.messages_in as f32)).collect(),
             lags: self.groups.lags.clone(),
             ages: self.groups.ages.clone(),
             generations: self.groups.generations.clone(),

@@ -11,7 +11,7 @@ use stream_http::{
 };
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{ConfigResource, ConfigResourceType};
-use stream_schema::registry::{RegistryError, Request};
+use stream_schema::registry::{RegistryError, Request, Subject};
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
 
@@ -20,6 +20,7 @@ use super::login::{HttpLogin, LoginError};
 use crate::broker::Broker;
 use crate::features::registry::RegistryUser;
 use crate::net::{BoundListener, HttpBodies, Session};
+use crate::storage::partitions::TopicValidation;
 use crate::tasks;
 
 /// Binds `hanzo.registry.listener`, if it is on and free.
@@ -125,6 +126,19 @@ impl RegistrySession for Authenticated {
         let image = self.broker.image();
         let configured = image.configs().value(&resource, "hanzo.validation.subject");
         configured.map(|subject| subject.replace("{topic}", topic))
+    }
+
+    fn validating_topics(&self, subject: &Subject) -> Vec<Option<String>> {
+        let sees = |topic: &str| self.broker.would_let(&self.session, Operation::Describe, ResourceType::Topic, topic);
+        if !sees(subject.topic()) {
+            return Vec::new();
+        }
+        let topics = TopicValidation::topics_of(&self.broker.image(), subject);
+        let mut topics: Vec<_> = topics.into_iter().map(|topic| sees(&topic).then_some(topic)).collect();
+        // Not even the number of hidden topics is told.
+        topics.sort();
+        topics.dedup();
+        topics
     }
 
     fn execute(&self, request: Request) -> Pin<Box<dyn Future<Output = Result<Value, RegistryRefusal>> + Send + '_>> {

@@ -14,4 +14,4 @@ mod segment_checkpoints;
 mod set_aside;
 
 pub(crate) use maintainer::Maintenance;
-pub(crate) use retention::expire;
+pub(crate) use retention::{expire, retained_segments};

@@ -5,12 +5,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::{Expiry, Log, LogError, Removal, RetentionHold};
+use stream_log::{Expiry, Log, LogError, Removal, RetainedSegment, RetentionHold};
 use stream_metadata::MetadataImage;
 use stream_replication::ClockCheck;
 use stream_store::scrub::Scrub;
 use stream_store_logic::tier;
-use stream_types::{Now, Offset};
+use stream_types::{Now, Offset, WallMillis};
 
 use super::rounds::{on_each_log, on_log};
 use crate::broker::Broker;
@@ -52,6 +52,15 @@ pub(crate) fn expire(broker: &Broker, partitions: &[Arc<Partition>]) -> bool {
         *partition.overdue_retention.lock() = overdue.map(String::into_boxed_str);
     });
     moved
+}
+
+/// The local segments as this `retention.ms` would see them; `None` if the log cannot be read. Waits for the log's own thread.
+pub(crate) fn retained_segments(
+    partition: &Arc<Partition>,
+    retention_ms: Option<i64>,
+    now: WallMillis,
+) -> Option<Vec<RetainedSegment>> {
+    on_log(partition, move |log| log.retained_segments(retention_ms, now).ok())?
 }
 
 /// The first offset that stays for named groups, in the partitions where that is known.
@@ -215,7 +224,7 @@ fn remove(partition: &Partition, removal: &Removal) {
 
 #[cfg(test)]
 mod tests {
-    use stream_types::{Monotonic, WallMillis};
+    use stream_types::Monotonic;
 
     use super::*;
 

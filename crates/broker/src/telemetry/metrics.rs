@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
+use stream_metadata::image::is_internal_topic;
 use stream_security::sasl::Mechanism;
 use stream_types::{ErrorCode, Monotonic};
 use stream_wire::api::{API_TABLE, ApiKey};
@@ -15,7 +16,7 @@ use stream_wire::api::{API_TABLE, ApiKey};
 use super::expired_arrivals::ExpiredArrivals;
 use super::partition_changes::PartitionChanges;
 use super::produce_refusals::ProduceRefusals;
-use super::rate::OneMinuteRate;
+use super::rate::{LastMinute, OneMinuteRate};
 
 /// What the broker counts.
 #[derive(Debug)]
@@ -55,6 +56,8 @@ pub(crate) struct TopicTraffic {
     appends: AtomicU64,
     reads: AtomicU64,
     rates: Rates,
+    /// Records in, bytes in and bytes out.
+    last_minute: Mutex<[LastMinute; 3]>,
 }
 
 /// What a [`TopicTraffic`] counted so far.
@@ -211,7 +214,7 @@ impl Metrics {
     pub(crate) fn tick(&self) {
         self.rates.tick(self.totals());
         for traffic in self.topics.read().values() {
-            traffic.rates.tick(traffic.count());
+            traffic.tick();
         }
         self.apis.iter().filter_map(|api| api.latency.get()).for_each(|latency| latency.tick());
         self.flushes.tick();
@@ -233,9 +236,23 @@ impl Metrics {
 impl Metrics {
     /// All topics together, deleted ones included.
     pub(crate) fn totals(&self) -> TrafficCount {
+        self.totals_of(|_| true)
+    }
+
+    /// The totals without internal topics, whose records are offset commits and other state.
+    pub(crate) fn client_totals(&self) -> TrafficCount {
+        self.totals_of(|name| !is_internal_topic(name))
+    }
+
+    /// Every topic with its averages of the last minute.
+    pub(crate) fn last_minute(&self) -> Vec<(Box<str>, RateValues)> {
+        self.topics.read().iter().map(|(name, traffic)| (name.clone(), traffic.last_minute())).collect()
+    }
+
+    fn totals_of(&self, is_counted: impl Fn(&str) -> bool) -> TrafficCount {
         let topics = self.topics.read();
         let mut total = self.retired.count();
-        for traffic in topics.values() {
+        for (_, traffic) in topics.iter().filter(|(name, _)| is_counted(name)) {
             let count = traffic.count();
             total.messages_in += count.messages_in;
             total.bytes_in += count.bytes_in;
@@ -347,6 +364,21 @@ impl TopicTraffic {
         add(&self.reads, 1);
     }
 
+    fn tick(&self) {
+        let count = self.count();
+        self.rates.tick(count);
+
+        let mut last_minute = self.last_minute.lock();
+        for (rate, total) in last_minute.iter_mut().zip([count.messages_in, count.bytes_in, count.bytes_out]) {
+            rate.tick(total);
+        }
+    }
+
+    fn last_minute(&self) -> RateValues {
+        let [messages_in, bytes_in, bytes_out] = self.last_minute.lock().each_ref().map(LastMinute::per_second);
+        RateValues { messages_in, bytes_in, bytes_out }
+    }
+
     fn count(&self) -> TrafficCount {
         TrafficCount {
             messages_in: load(&self.messages_in),
@@ -387,6 +419,16 @@ mod tests {
         assert_eq!(metrics.topics().len(), 1);
         metrics.topic("a").produced(1, 1);
         assert_eq!(metrics.totals().messages_in, 5);
+    }
+
+    #[test]
+    fn offset_commits_count_only_in_kafkas_totals() {
+        let metrics = Metrics::new();
+        metrics.topic("orders").produced(3, 300);
+        metrics.topic("__consumer_offsets").produced(5, 500);
+
+        assert_eq!(metrics.totals().messages_in, 8);
+        assert_eq!(metrics.client_totals(), TrafficCount { messages_in: 3, bytes_in: 300, bytes_out: 0 });
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use stream_admin::impact::Impact;
+use stream_admin::loss_schedule::LossSchedule;
 
 use super::kind::{Kind, Work};
 use crate::loss::Loss;
@@ -91,8 +92,15 @@ fn shown(key: &str, value: &str) -> String {
 
 fn loss_as_json(loss: &Loss) -> Value {
     let unread = |(group, records): &(String, i64)| json!({"group": group, "records": records});
+    let (records_now, rest_at) = match loss.schedule {
+        LossSchedule::NotByRetention | LossSchedule::Now => (Some(loss.records), None),
+        LossSchedule::Unknown => (None, None),
+        LossSchedule::Later(later) => (Some(later.records_now), later.rest_at),
+    };
     json!({
         "records": loss.records,
+        "records_now": records_now,
+        "rest_at": rest_at,
         "bytes": loss.bytes,
         "unread": loss.unread.iter().map(unread).collect::<Vec<_>>(),
     })
@@ -174,8 +182,12 @@ mod tests {
             Difference::new("retention.bytes", None::<i64>, Some(-1)),
             Difference::new("cleanup.policy", Some("compact"), None::<i64>),
         ];
-        change.loss =
-            Some(Loss { records: 1_234_567, bytes: Some(41_000_000_000), unread: vec![("billing-agg".into(), 12)] });
+        change.loss = Some(Loss {
+            records: 1_234_567,
+            bytes: Some(41_000_000_000),
+            unread: vec![("billing-agg".into(), 12)],
+            ..Loss::default()
+        });
         assert_eq!(
             change.text(),
             "~ topic llm_usage: retention.ms 14d -> 7d, partitions 4 -> 8, retention.bytes without limit, \

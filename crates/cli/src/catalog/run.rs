@@ -277,6 +277,8 @@ impl Plan {
                 "--only leaves out schemas: a topic that validates rejects all records until its schema is registered"
                     .to_owned(),
             );
+        } else {
+            found.notes.extend(Box::pin(trial::missing_schemas(&context, &found.changes)).await);
         }
         found.notes.extend(trial::add(&context, &mut found.changes).await);
         let (undeclared, mut changes): (Vec<Change>, Vec<Change>) =

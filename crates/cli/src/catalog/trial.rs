@@ -62,6 +62,25 @@ pub(super) async fn add(context: &Context<'_>, changes: &mut [Change]) -> Vec<St
     notes
 }
 
+/// A note for each topic that begins to validate with a subject that has no schema, and gets none from these changes.
+pub(super) async fn missing_schemas(context: &Context<'_>, changes: &[Change]) -> Vec<String> {
+    let names = |is_wanted: fn(&Change) -> bool| -> BTreeSet<String> {
+        changes.iter().filter(|change| is_wanted(change)).map(|change| change.name.clone()).collect()
+    };
+    let registered = names(|change| matches!(&change.work, Work::Schema(work) if work.schema.is_some()));
+    let changed = names(|change| {
+        change.kind == Kind::Topics && (change.action == Action::Create || is_validated_otherwise(change))
+    });
+
+    let mut topics = Vec::new();
+    for topic in context.catalog.topics.iter().filter(|topic| changed.contains(&topic.name)) {
+        let subject = topic.validation_subject().filter(|subject| !registered.contains(subject));
+        topics.extend(subject.map(|subject| (topic.name.clone(), subject)));
+    }
+    let missing = stream_admin::validation::find_missing_schemas(context.client, &topics).await;
+    missing.into_iter().map(|missing| missing.text).collect()
+}
+
 /// Topics whose validation may change.
 fn topics(context: &Context<'_>, changes: &[Change]) -> BTreeSet<String> {
     let mut topics = BTreeSet::new();

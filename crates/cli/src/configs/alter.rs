@@ -94,6 +94,7 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
         .await
         .tried(|| format!("altering the configuration of {what}"))?;
     print_notes(&client, &hold).await;
+    crate::validation::warn_after_changes(&client, &resource, &changes).await;
     warn_of_dead_letter_topic(&client, &arguments.set).await;
     if arguments.dry_run {
         warn_of_loss(&client, &resource, &changes).await;

@@ -60,8 +60,8 @@ pub struct ResetOffsetsArguments {
     /// Reset to this offset in each partition
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// Shift by N records (negative rewinds)
-    #[arg(long, value_name = "RECORDS", allow_negative_numbers = true)]
+    /// Shift by N offsets (negative rewinds)
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
     shift_by: Option<i64>,
     /// Reset to the first record at or after this time
     #[arg(long, value_name = "TIME")]
@@ -142,10 +142,11 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
 
 async fn warn_of_holds(client: &Client, group: &str, plan: &ResetPlan) {
     for topic in plan.planned.iter().map(|planned| planned.topic.as_str()).collect::<BTreeSet<_>>() {
-        if let Some(warning) = reset_warning(topic, group, plan)
-            && GroupHold::of_topic(client, topic).await.iter().any(|hold| hold.group == group)
-        {
-            eprintln!("hanzo-stream: warning: {warning}");
+        let Some(warning) = reset_warning(topic, group, plan) else { continue };
+        match GroupHold::exists(client, topic, group).await {
+            Ok(true) => eprintln!("hanzo-stream: warning: {warning}"),
+            Ok(false) => {}
+            Err(unchecked) => eprintln!("hanzo-stream: warning: {unchecked}"),
         }
     }
 }
@@ -282,7 +283,8 @@ mod tests {
 
     #[test]
     fn a_plan_may_be_kept_in_a_file() {
-        let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, offset: 7 }];
+        let planned =
+            [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, latest: 9, offset: 7 }];
         let read = parse_offsets(&as_csv(&planned), "billing").expect("valid");
         assert_eq!(read, BTreeMap::from([(("orders".to_owned(), 1), 7)]));
         assert_eq!(parse_offsets("billing,orders,1,7", "billing"), Ok(read));
@@ -291,7 +293,8 @@ mod tests {
 
     #[test]
     fn the_plan_is_told_in_both_outputs() {
-        let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, offset: 7 }];
+        let planned =
+            [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, latest: 9, offset: 7 }];
         assert_eq!(
             as_rows(&planned, false).render(),
             "TOPIC   PARTITION  COMMITTED  NEW\norders          1          -    7\n"

@@ -4,7 +4,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
-use stream_admin::impact::Impact;
+use stream_admin::validation::subject_deletion_warning;
 use stream_client::{Registry, VersionChoice};
 
 use crate::completions;
@@ -53,6 +53,7 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     if arguments.dry_run {
         let versions = versions(&registry, &arguments, &what).await?;
         print_address(&registry);
+        Box::pin(validation_warnings(&registry, &arguments)).await.print();
         if arguments.registry.is_json() {
             return print_json(
                 &json!({"subject": subject, "versions": versions, "permanent": permanent, "dry_run": true}),
@@ -65,13 +66,19 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         print_address(&registry);
         confirm_preview(async || {
             let versions = versions(&registry, &arguments, &what).await?;
-            Ok(Preview {
-                lines: vec![format!("note: this deletes {}", named(&versions))],
-                question: Some(format!("delete {what}{for_good}")),
-                impact: Impact::of(versions.iter().map(i32::to_string)),
-            })
+            let mut preview = Box::pin(validation_warnings(&registry, &arguments)).await;
+            preview.lines.insert(0, format!("note: this deletes {}", named(&versions)));
+            preview.question = Some(format!("delete {what}{for_good}"));
+            preview.impact = preview.impact.with_facts(versions.iter().map(i32::to_string));
+            Ok(preview)
         })
         .await?;
+    } else {
+        // A script has no use for the notes, which say only what could not be checked.
+        let preview = Box::pin(validation_warnings(&registry, &arguments)).await;
+        if !preview.impact.is_empty() {
+            preview.print();
+        }
     }
     let deleted = registry.delete(subject, arguments.version, permanent).await.tried(|| format!("deleting {what}"))?;
     if !prompts {
@@ -81,6 +88,38 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         return print_json(&json!({"subject": subject, "versions": deleted, "permanent": permanent}));
     }
     print(&format!("{subject} {} deleted{for_good}\n", named(&deleted)))
+}
+
+/// What becomes of new records in the topics that validate with the subject.
+async fn validation_warnings(registry: &Registry, arguments: &DeleteArguments) -> Preview {
+    let mut preview = Preview::default();
+    let unchecked = || "note: whether topics validate with this subject could not be checked".to_owned();
+    let topics = match registry.validating_topics(&arguments.subject).await {
+        Ok(Some(topics)) if topics.is_empty() => return preview,
+        Ok(Some(topics)) => topics,
+        _ => return Preview { lines: vec![unchecked()], ..preview },
+    };
+    let mut kept = match registry.version_numbers(&arguments.subject, false).await {
+        Ok(versions) => versions,
+        // Every version is soft-deleted already.
+        Err(error) if error.is_missing() => Vec::new(),
+        Err(_) => return Preview { lines: vec![unchecked()], ..preview },
+    };
+
+    let latest = kept.iter().max().copied();
+    kept.retain(|version| match arguments.version {
+        None => false,
+        Some(VersionChoice::Latest) => Some(*version) != latest,
+        Some(VersionChoice::Number(number)) => *version != number,
+    });
+    let latest_after = kept.into_iter().max();
+    if latest_after.is_none() || latest_after != latest {
+        let is_all_gone = arguments.permanent && arguments.version.is_none();
+        for topic in topics {
+            preview.warn(subject_deletion_warning(topic.as_deref(), latest_after.map(i64::from), is_all_gone));
+        }
+    }
+    preview
 }
 
 /// The versions that the command would delete now.

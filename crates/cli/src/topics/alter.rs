@@ -72,6 +72,7 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
         let hold = hold_change(&client, &resource, &changes).await;
         client.alter_configs(&resource, &changes, dry_run).await.tried(|| format!("altering topic '{name}'"))?;
         print_notes(&client, &hold).await;
+        crate::validation::warn_after_changes(&client, &resource, &changes).await;
         if dry_run {
             warn_of_loss(&client, &resource, &changes).await;
         }

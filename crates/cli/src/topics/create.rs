@@ -62,6 +62,8 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
     };
     if created.is_some() {
         print_notes(&client, &HoldChange::of_new_topic(&topic.configs)).await;
+        let subject = stream_admin::validation::subject_of_new_topic(&name, &topic.configs);
+        crate::validation::warn_of_missing_schema(&client, &name, subject).await;
     }
 
     // Without DescribeConfigs the response has -1 for both, so only what was requested is known.

@@ -112,7 +112,12 @@ async fn dry_run(client: &Client, arguments: &DeleteArguments, topics: &[Topic])
 
 /// DeleteTopics and DeleteRecords cannot just validate, so a dry run looks at the configuration, if the user may read it.
 pub(super) async fn check_deletable(client: &Client, name: &str, is_purge: bool) -> Result<(), CliError> {
-    for entry in client.describe_configs(&ConfigResource::topic(name), false).await.unwrap_or_default() {
+    let entries = client.describe_configs(&ConfigResource::topic(name), false).await.unwrap_or_else(|error| {
+        let reason = short_reason(&error);
+        eprintln!("note: topic '{name}': whether its configuration allows this could not be checked: {reason}");
+        Vec::new()
+    });
+    for entry in entries {
         let Some(value) = entry.value else { continue };
         let is_protected = entry.name == deletion_protection::KEY && deletion_protection::is_on(&value);
         if is_protected || (is_purge && entry.name == "cleanup.policy" && !value.contains("delete")) {
@@ -154,7 +159,7 @@ async fn preview(client: &Client, names: &[String]) -> Preview {
         for group in assigned.get(name).into_iter().flatten().filter(|group| !estimate.groups.contains(*group)) {
             preview.warn(format!("topic '{name}': group {} consumes it, and may have unread records", escaped(group)));
         }
-        if !is_complete && !estimate.lacks_groups {
+        if !is_complete {
             preview.warn(format!("topic '{name}': the members of some groups could not be checked"));
         }
         let (undo, window_ms) = undo::clause(client, name, false).await;
@@ -164,18 +169,25 @@ async fn preview(client: &Client, names: &[String]) -> Preview {
     preview
 }
 
-/// By topic, the groups whose members are assigned to it, and whether the coordinators responded in time.
+/// By topic, the groups whose members are assigned to it, and whether all groups could be described in time.
 async fn assigned_groups(client: &Client) -> (BTreeMap<String, BTreeSet<String>>, bool) {
     let mut assigned = BTreeMap::<String, BTreeSet<String>>::new();
     let collect = async {
+        let mut is_described = true;
         for listed in client.list_groups().await.ok()?.into_iter().filter(|listed| listed.state != "Empty") {
-            // It may have been deleted since, or the user may not describe it.
-            let Ok(group) = client.describe_any_group(&listed.group_id).await else { continue };
+            let group = match client.describe_any_group(&listed.group_id).await {
+                Ok(group) => group,
+                Err(error) => {
+                    // A group that was deleted since the listing consumes nothing.
+                    is_described &= error.code() == Some(ErrorCode::GroupIdNotFound);
+                    continue;
+                }
+            };
             for (topic, _) in group.members.into_iter().flat_map(|member| member.assignment) {
                 assigned.entry(topic).or_default().insert(listed.group_id.clone());
             }
         }
-        Some(())
+        is_described.then_some(())
     };
 
     let is_complete = matches!(tokio::time::timeout(MEMBERS_WAIT_MAX, collect).await, Ok(Some(())));

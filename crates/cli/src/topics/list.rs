@@ -115,7 +115,7 @@ fn copies(topic: &Topic) -> usize {
 }
 
 fn as_rows(topics: &[Topic], contents: &[Content]) -> Rows {
-    let mut rows = Rows::new(&["TOPIC", "PARTITIONS", "REPLICATION", "RECORDS", "SIZE"]);
+    let mut rows = Rows::new(&["TOPIC", "PARTITIONS", "REPLICATION", "OFFSETS", "SIZE"]);
     for (topic, content) in topics.iter().zip(contents) {
         rows.push(vec![
             topic.name.clone(),
@@ -170,7 +170,7 @@ mod tests {
         let (topics, contents) = ([topic], [Content { records: Some(1200), bytes: None }]);
         assert_eq!(
             as_rows(&topics, &contents).render(),
-            "TOPIC   PARTITIONS  REPLICATION  RECORDS  SIZE\norders           3            2     1200     -\n"
+            "TOPIC   PARTITIONS  REPLICATION  OFFSETS  SIZE\norders           3            2     1200     -\n"
         );
         let json = as_json(&topics, &contents);
         assert_eq!(json[0]["name"], "orders");

@@ -94,7 +94,7 @@ pub(crate) async fn run(arguments: OffsetsArguments) -> Result<(), CliError> {
 
 fn as_rows(rows: &[Row], with_time: bool) -> Rows {
     let with_tiers = rows.iter().any(|row| row.tiered.is_some());
-    let mut headings = vec!["PARTITION", "EARLIEST", "LATEST", "RECORDS"];
+    let mut headings = vec!["PARTITION", "EARLIEST", "LATEST", "OFFSETS"];
     if with_tiers {
         headings.extend(["EARLIEST-LOCAL", "LATEST-TIERED"]);
     }

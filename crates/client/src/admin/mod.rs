@@ -41,6 +41,7 @@ pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;
 pub(crate) mod offset_fetch;
 pub(crate) mod pending_offsets;
+pub(crate) mod previews;
 pub(crate) mod producers;
 pub(crate) mod restore_topic;
 pub(crate) mod scram_users;

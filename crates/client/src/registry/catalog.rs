@@ -36,6 +36,16 @@ impl Registry {
         Ok(response.as_array().is_some_and(|names| names.iter().any(|name| name == PROTECTED)))
     }
 
+    /// The topics that validate with a subject, with `None` for those that the user may not describe. The outer `None` is a registry
+    /// that does not tell.
+    ///
+    /// # Errors
+    /// The registry cannot be reached.
+    pub async fn validating_topics(&self, subject: &str) -> Result<Option<Vec<Option<String>>>, RegistryError> {
+        let response = self.get_optional(&format!("/v1/validating-topics/{}", part(subject))).await?;
+        Ok(serde_json::from_value(response).ok())
+    }
+
     /// The settings of a subject, or the global ones.
     ///
     /// # Errors

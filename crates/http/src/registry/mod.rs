@@ -82,6 +82,9 @@ pub trait RegistrySession: Send + Sync {
     /// The subject that the configuration of a topic names for its values.
     fn subject_of(&self, topic: &str) -> Option<String>;
 
+    /// The topics that validate with a subject; `None` for each that the caller may not describe.
+    fn validating_topics(&self, subject: &stream_schema::registry::Subject) -> Vec<Option<String>>;
+
     /// Executes a request; a change is committed when this returns.
     fn execute(&self, request: Question) -> Pending<'_, serde_json::Value>;
 }
@@ -145,6 +148,7 @@ async fn respond(site: Site, peer: Peer, request: Request) -> Response {
             let (cluster, subject) = (site.registry.cluster_id(), session.subject_of(&topic));
             return value(&routes::association(&cluster, &topic, subject));
         }
+        Route::ValidatingTopics(subject) => return value(&serde_json::json!(session.validating_topics(&subject))),
         Route::Ask(question, shape) => (question, shape),
     };
     match (session.execute(question).await, shape) {

@@ -15,6 +15,8 @@ pub(super) enum Route {
     ClusterId,
     /// Which subject the values of a topic belong to.
     SubjectOf(String),
+    /// Which topics validate with a subject.
+    ValidatingTopics(Subject),
     Ask(Request, Shape),
 }
 
@@ -57,6 +59,7 @@ pub(super) fn find(method: &Method, path: &str, query: &Query, body: &[u8]) -> R
         ("GET", ["schemas", "types"]) => Ok(Route::Fixed(json!(["JSON", "PROTOBUF", "AVRO"]))),
         ("GET", ["v1", "metadata", "id"]) => Ok(Route::ClusterId),
         ("GET", ["v1", "metadata", "extensions"]) => Ok(Route::Fixed(json!(["protected"]))),
+        ("GET", ["v1", "validating-topics", name]) => Ok(Route::ValidatingTopics(Subject::parse(name)?)),
         ("GET", ["v1", "metadata", "version"]) => {
             Ok(Route::Fixed(json!({"version": env!("CARGO_PKG_VERSION"), "commitId": ""})))
         }

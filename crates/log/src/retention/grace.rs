@@ -41,8 +41,18 @@ pub(crate) struct Grace {
 }
 
 impl Grace {
+    /// The settings that a log would have with another `retention.ms`.
+    pub(crate) fn under(retention_ms: i64, config: &LogConfig) -> Grace {
+        let grace = Grace::default();
+        grace.set(retention_ms, config);
+        grace
+    }
+
     pub(crate) fn configure(&self, config: &LogConfig) {
-        let retention_ms = config.retention_ms.filter(|_| config.delete).unwrap_or(0);
+        self.set(config.retention_ms.filter(|_| config.delete).unwrap_or(0), config);
+    }
+
+    fn set(&self, retention_ms: i64, config: &LogConfig) {
         self.retention_ms.store(retention_ms, Ordering::Relaxed);
         self.period_ms.store(config.retention_grace_ms.min(retention_ms), Ordering::Relaxed);
     }

@@ -18,6 +18,7 @@ pub(crate) mod grace;
 pub mod group_holds;
 pub mod hard_links;
 pub(crate) mod oldest_unread;
+pub(crate) mod retained;
 
 use std::io;
 use std::sync::Arc;
@@ -231,17 +232,22 @@ impl Log {
         now: WallMillis,
     ) -> Result<bool, LogError> {
         let Some(retention_ms) = retention_ms else { return Ok(false) };
-        let timestamp = segment.known_timestamp().read_context(&segment.log_path())?;
-        let is_usable =
-            |timestamp: &i64| *timestamp >= 0 && (*timestamp <= now.0 || self.config.local_retention.is_none());
-        let since = timestamp.filter(is_usable).or_else(|| segment.modified().map(|time| time.0)).or(timestamp);
         let is_old = |timestamp: i64| now.0.saturating_sub(timestamp) > retention_ms;
-        if !is_old(since.unwrap_or(self.active.created.0)) {
+        if !is_old(self.ages_from(segment, now)?) {
             return Ok(false);
         }
 
         // A tiered log deletes only its local copy of a segment.
         Ok(self.is_tiered() || self.reader.grace.plausible_timestamp(segment, now).is_none_or(is_old))
+    }
+
+    /// The time from which `retention.ms` counts for a segment, apart from a grace period.
+    fn ages_from(&self, segment: &Segment, now: WallMillis) -> Result<i64, LogError> {
+        let timestamp = segment.known_timestamp().read_context(&segment.log_path())?;
+        let is_usable =
+            |timestamp: &i64| *timestamp >= 0 && (*timestamp <= now.0 || self.config.local_retention.is_none());
+        let since = timestamp.filter(is_usable).or_else(|| segment.modified().map(|time| time.0)).or(timestamp);
+        Ok(since.unwrap_or(self.active.created.0))
     }
 
     /// Why retention by time is overdue, if it is. `limit` is as for [`Log::plan_expiry`], which has found nothing.

@@ -4,11 +4,11 @@
 //! request.
 
 use std::collections::HashMap;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use stream_codec::batch::{Batch, BatchHeader, TimestampType};
-use stream_store_logic::tier::PartitionKey;
+use stream_store_logic::tier::{Manifest, PartitionKey};
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::{ManifestId, Offset};
 use tokio::time::Instant;
@@ -112,6 +112,31 @@ impl RemoteReader {
         let state = self.0.state.lock();
         let found = |(source, offset): &(Source, Offset)| state.positions.entries.get(&(source.key, *offset))?.found;
         positions.iter().map(|position| Some(found(position)?.1)).collect()
+    }
+
+    /// The manifest of each source; `None` where it was not read within `wait`. Blocks the thread.
+    pub fn manifests(&self, sources: &[Source], wait: Duration) -> Vec<Option<Arc<Manifest>>> {
+        let (sender, results) = mpsc::sync_channel(sources.len());
+        for (index, source) in sources.iter().enumerate() {
+            let (reader, source, sender) = (self.clone(), source.clone(), sender.clone());
+            self.0.store.spawn(async move {
+                let lookup = Box::pin(async {
+                    let _permit = reader.0.backlog_lookups.acquire().await;
+                    reader.manifest(&source).await
+                });
+                if let Ok(Ok(manifest)) = tokio::time::timeout(wait, lookup).await {
+                    // The channel has room for all, and its receiver waits until the last lookup ends.
+                    let _ = sender.send((index, manifest));
+                }
+            });
+        }
+        drop(sender);
+
+        let mut manifests = vec![None; sources.len()];
+        for (index, manifest) in results {
+            manifests[index] = Some(manifest);
+        }
+        manifests
     }
 
     async fn first_record(&self, source: &Source, from: Offset) -> Result<RemoteBacklog, StoreError> {

@@ -33,6 +33,7 @@ mod offset_retention;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
 mod power_loss;
+mod previews;
 mod purged_start;
 mod queue_handovers;
 mod queues;
@@ -55,6 +56,7 @@ mod standby_replicas;
 mod standby_switch;
 mod standby_tombstones;
 mod step_aside;
+mod stuck_groups;
 mod tiering;
 mod transactions;
 mod truncation;

@@ -5,11 +5,12 @@ use stream_admin::holds::{named, release_warning_of};
 use stream_admin::loss::LossCounter;
 use stream_admin::purge::state_loss_warning;
 use stream_admin::retention::{ConfigLevel, Retention, disables_tiering, effective_value};
+use stream_admin::validation::subject_after;
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
 use stream_console::{Effect, Refused};
 use stream_security::acl::{Operation, ResourceType};
 
-use super::topics::{deletion_warning, hold_notes, lost, missing, uncountable};
+use super::topics::{add_schema_check, deletion_warning, hold_notes, lost, missing, uncountable};
 use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, run, settings, shown, try_run};
 
 pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: bool) -> Result<Effect, Refused> {
@@ -45,9 +46,10 @@ pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: 
     } else if changes.iter().any(|change| Retention::depends_on(&change.name)) {
         effect.warnings.push("This may delete records; counting them needs DescribeConfigs on the topic.".to_owned());
     } else if disables_tiering(&changes) {
-        effect.is_only_tiering = effect.warnings.is_empty();
+        effect.is_api_exempt = effect.warnings.is_empty();
         effect.warnings.push("Turning tiering off deletes the records that are only in the object store.".to_owned());
     }
+    add_schema_check(pages, topic, subject_after(topic, &entries, &changes), &mut effect);
     if executes {
         run(client.alter_configs(&resource, &changes, false))?;
     }
@@ -110,7 +112,7 @@ fn add_loss(
         "The new retention"
     };
     if !pages.sees_topic(name) {
-        effect.is_only_tiering = !is_stricter && effect.warnings.is_empty();
+        effect.is_api_exempt = !is_stricter && effect.warnings.is_empty();
         effect.warnings.push(format!("{cause} may delete records."));
         effect.missing.push(uncountable(name));
         return Ok(());
@@ -118,7 +120,7 @@ fn add_loss(
     let estimate =
         run(async { LossCounter::new(client).under_hold(&client.topic(name).await?, before, after, &hold).await })?;
     if estimate.is_loss() {
-        effect.is_only_tiering = estimate.is_only_tiering && effect.warnings.is_empty();
+        effect.is_api_exempt = estimate.is_only_tiering && effect.warnings.is_empty();
         let loss = format!("{cause} deletes {}", lost(&estimate));
         effect.warnings.push(deletion_warning(pages, name, &loss, &estimate, true, &mut effect.impact));
         effect.missing = missing(name, &estimate);

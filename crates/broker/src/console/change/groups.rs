@@ -10,10 +10,11 @@ use stream_console::{Effect, Missing, Moved, Pinned, Refused, ResetTarget};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 
+use super::deleted_offsets::DeletedOffsets;
 use super::{CHANGE_WAIT_MAX, Pages, admit, authorize, no_topic, refusal, run, run_admin, sentence, try_run};
 use crate::monitoring::reports::HoldScope;
 
-type ResetScope = Result<(Destination, BTreeMap<(String, i32), i64>), Refused>;
+type ResetScope = Result<(Destination, BTreeMap<(String, i32), Option<i64>>), Refused>;
 
 /// Partitions in one audit event.
 const AUDITED_PARTITIONS_MAX: usize = 50;
@@ -29,14 +30,16 @@ pub(super) fn reset_offsets(
     executes: bool,
 ) -> Result<Effect, Refused> {
     authorize(pages, Operation::Read, ResourceType::Group, group)?;
-    let (destination, mut wanted) = destination(pages, to)?;
+    let (destination, mut listed) = destination(pages, to)?;
     let client = if executes { pages.client_within(CHANGE_WAIT_MAX) } else { pages.client() };
     check_inactive(&client, group)?;
     let is_share = run(client.find_share_group(group))?.is_some();
     let committed = run(client.group_positions(group, is_share))?;
     let is_chosen =
         |(name, index): &(String, i32)| topic.is_none_or(|it| it == name) && partition.is_none_or(|it| it == *index);
-    wanted.retain(|key, _| is_chosen(key));
+    listed.retain(|key, _| is_chosen(key));
+    let deleted = DeletedOffsets::plan(pages, group, is_share, &listed, &committed)?;
+    let wanted: BTreeMap<_, _> = listed.into_iter().filter_map(|(key, offset)| Some((key, offset?))).collect();
     let partitions: Partitions = match (topic, partition) {
         _ if destination == Destination::Wanted => wanted.keys().cloned().collect(),
         (Some(topic), Some(index)) => Partitions::from([(topic.to_owned(), index)]),
@@ -51,11 +54,12 @@ pub(super) fn reset_offsets(
     }
     let reset = OffsetReset { group, is_share, partitions, destination, wanted };
     let plan = run(reset.plan(&client, &committed, IfOffline::Report))?;
-    if plan.planned.is_empty() && plan.offline.is_empty() {
+    if plan.planned.is_empty() && plan.offline.is_empty() && deleted.is_empty() {
         return Err(format!("Group {group} has no committed offsets to reset there.").into());
     }
     let mut effect = effect(&plan);
     effect.says.insert(0, format!("Resets the offsets of group {group}."));
+    deleted.add_to(&mut effect);
     let image = pages.broker.image();
     for (topic, _) in HoldScope::Group(group.to_owned()).select(&pages.broker, &pages.session, &image) {
         if let Some(warning) = reset_warning(&topic.name, group, &plan) {
@@ -71,6 +75,7 @@ pub(super) fn reset_offsets(
     }
     if executes {
         commit_complete(pages, &reset, &plan, &effect)?;
+        deleted.execute(&client)?;
     }
     Ok(effect)
 }
@@ -78,6 +83,7 @@ pub(super) fn reset_offsets(
 fn commit_complete(pages: &Pages, reset: &OffsetReset<'_>, plan: &ResetPlan, effect: &Effect) -> Result<(), Refused> {
     match effect.missing.first() {
         Some(missing) => Err(Refused::unavailable(format!("No offset was reset. {}", missing.what))),
+        None if plan.planned.is_empty() => Ok(()),
         None => commit(pages, reset, plan),
     }
 }
@@ -159,7 +165,9 @@ fn effect(plan: &ResetPlan) -> Effect {
         topic: planned.topic.clone(),
         partition: planned.partition,
         before: planned.committed.unwrap_or(planned.earliest),
+        committed: planned.committed,
         after: planned.offset,
+        skipped_offsets: planned.committed.map(|_| planned.skipped()),
     };
     let missing = plan.offline.iter().map(|((topic, why), partitions)| Missing::partitions(topic, partitions, why));
     let mut effect =
@@ -178,7 +186,13 @@ fn effect(plan: &ResetPlan) -> Effect {
     effect
 }
 
-pub(super) fn by_partition(pinned: &Pinned) -> BTreeMap<(String, i32), i64> {
+/// The reset that a preview has pinned.
+pub(super) fn pinned_target(pinned: &Pinned) -> ResetTarget {
+    let offsets = by_partition(pinned).into_iter();
+    ResetTarget::Each(offsets.map(|(key, offset)| (key, (offset != Moved::DELETED).then_some(offset))).collect())
+}
+
+fn by_partition(pinned: &Pinned) -> BTreeMap<(String, i32), i64> {
     let all = pinned.iter().flat_map(|(topic, offsets)| offsets.iter().map(move |offset| (topic, offset)));
     all.map(|(topic, (partition, offset))| ((topic.clone(), *partition), *offset)).collect()
 }

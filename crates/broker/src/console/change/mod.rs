@@ -6,6 +6,7 @@
 
 mod acls;
 mod configure;
+mod deleted_offsets;
 mod encode;
 mod groups;
 mod plan;
@@ -22,9 +23,7 @@ use stream_admin::AdminError;
 use stream_admin::dead_letters::LettersToReplay;
 use stream_client::{ClientError, QuotaEntity, Target};
 use stream_codec::Str;
-use stream_console::{
-    AccessChange, Change, Effect, Failure, OffsetsChange, Pinned, Refused, ResetTarget, SubjectChange,
-};
+use stream_console::{AccessChange, Change, Effect, Failure, OffsetsChange, Pinned, Refused, SubjectChange};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_wire::api::Request;
@@ -54,7 +53,7 @@ fn apply(pages: &Pages, change: &Change, pinned: Option<&Pinned>, executes: bool
         Change::DeleteTopic { topic } => topics::delete(pages, topic, executes),
         Change::Produce { topic, record } => produce::produce(pages, topic, record, executes),
         Change::ResetOffsets { group, topic, partition, to } => {
-            let pinned = pinned.map(|pinned| ResetTarget::Each(groups::by_partition(pinned)));
+            let pinned = pinned.map(groups::pinned_target);
             groups::reset_offsets(pages, group, (topic.as_deref(), *partition), pinned.as_ref().unwrap_or(to), executes)
         }
         Change::DeleteGroup { group } => groups::delete(pages, group, executes),

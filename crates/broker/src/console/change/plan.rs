@@ -79,6 +79,8 @@ fn plan_of(pages: &Pages, change: &Change, effect: &Effect) -> Plan {
     let pinned = effect.pinned.keys().filter(|_| !matches!(change, Change::Replicas(_)));
     let topics = pinned.map(String::as_str).chain(topic_of(change));
     let ids: BTreeSet<_> = topics.map(|name| image.topic(name).map(|topic| topic.id)).collect();
+    // Without the counts, which retention lowers.
+    let offsets = Vec::from_iter(effect.offsets.iter().map(|it| (&it.topic, it.partition, it.committed, it.after)));
     let shown = match change {
         // These apply to whichever reassignments are still in progress.
         Change::Replicas(ReplicasChange::Cancel(_) | ReplicasChange::Throttle(_)) => String::new(),
@@ -86,8 +88,8 @@ fn plan_of(pages: &Pages, change: &Change, effect: &Effect) -> Plan {
         Change::Replicas(_) => {
             format!("{:?}", Vec::from_iter(effect.moves.iter().map(|it| (&it.topic, it.partition, &it.from, &it.to))))
         }
-        Change::ResetOffsets { .. } => format!("{:?}", effect.offsets),
-        _ => format!("{:?} {:?}", effect.says, effect.offsets),
+        Change::ResetOffsets { .. } => format!("{offsets:?}"),
+        _ => format!("{:?} {offsets:?}", effect.says),
     };
     // A password is not printed: it is typed after the preview.
     let digest = SessionToken::new(&format!("{change:?} {ids:?} {shown}")).id();

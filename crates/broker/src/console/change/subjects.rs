@@ -2,14 +2,14 @@
 //! discards the records.
 
 use serde_json::Value;
+use stream_admin::validation::subject_deletion_warning;
 use stream_console::{Effect, Refused};
 use stream_schema::registry::{Request, Settings, Subject, VersionChoice};
 use stream_security::acl::{Operation, ResourceType};
 
-use super::{Pages, authorize, try_run};
-use crate::console::decoder::Part;
-use crate::console::schemas::{ask, refused, topics_of};
-use crate::storage::partitions::TopicSettings;
+use super::{Pages, authorize, sentence, try_run};
+use crate::console::schemas::{ask, refused};
+use crate::storage::partitions::TopicValidation;
 
 const DECLARED: &str = "A catalog declares this subject. Change the catalog too, or the next apply may undo this.";
 
@@ -85,21 +85,10 @@ fn submit(pages: &Pages, request: Request, executes: bool) -> Result<(), Refused
 
 /// For the topics that validate with the subject. `latest` is the newest version that stays.
 fn validation_warnings(pages: &Pages, subject: &Subject, latest: Option<i64>) -> Vec<String> {
-    let (broker, image, mut warnings) = (&pages.broker, pages.broker.image(), Vec::new());
-    for topic in topics_of(&image, subject, &[Part::Value]) {
-        let settings = TopicSettings::of(&broker.config, &broker.static_config, &image, &topic);
-        let Some(validation) = settings.validation else { continue };
-        let outcome = match latest {
-            Some(latest) => format!("are validated with version {latest}"),
-            None if validation.moves_away => "all become dead letters".to_owned(),
-            None => "are all rejected".to_owned(),
-        };
-        let topic = if pages.sees_topic(&topic) {
-            format!("Topic {topic}")
-        } else {
-            "A topic that you may not describe".to_owned()
-        };
-        warnings.push(format!("{topic} validates with this subject: new records without a schema id {outcome}."));
+    let mut warnings = Vec::new();
+    for topic in TopicValidation::topics_of(&pages.broker.image(), subject) {
+        let visible = pages.sees_topic(&topic).then_some(topic.as_str());
+        warnings.push(sentence(&subject_deletion_warning(visible, latest, false)));
     }
     warnings.dedup();
     warnings

@@ -7,6 +7,7 @@ use stream_admin::holds::{purge_warning, topic_deletion_warning};
 use stream_admin::impact::Impact;
 use stream_admin::loss::{LossCounter, LossEstimate};
 use stream_admin::retention::Retention;
+use stream_admin::validation::{find_missing_schemas, subject_of_new_topic};
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
 use stream_console::{Effect, Missing, Refused};
 use stream_metadata::deletion_protection;
@@ -16,7 +17,8 @@ use stream_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTop
 use stream_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 use super::{
-    CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, admin_refusal, authorize, call, check, no_topic, run, settings, shown, try_run,
+    CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, admin_refusal, authorize, call, check, no_topic, run, sentence, settings,
+    shown, try_run,
 };
 use crate::monitoring::reports::gather::{Reports, gather};
 use crate::monitoring::reports::{GroupScope, HoldScope, Query, group_rows};
@@ -58,7 +60,24 @@ pub(super) fn create(
     says.extend(configuration.iter().map(|(key, value)| format!("{key}: {}", shown(key, value))));
     // The topic may exist by now, so this must not fail.
     says.extend(hold_notes(&pages.client(), &HoldChange::of_new_topic(&configuration)).unwrap_or_default());
-    Ok(Effect { says, ..Effect::default() })
+    let mut effect = Effect { says, ..Effect::default() };
+    add_schema_check(pages, topic, subject_of_new_topic(topic, &configuration), &mut effect);
+    Ok(effect)
+}
+
+/// Warns if the topic is to validate with a `subject` that has no schema.
+pub(super) fn add_schema_check(pages: &Pages, topic: &str, subject: Option<String>, effect: &mut Effect) {
+    let Some(subject) = subject else { return };
+    let topics = [(topic.to_owned(), subject)];
+    for missing in try_run(find_missing_schemas(&pages.client(), &topics)).unwrap_or_default() {
+        let text = sentence(&missing.text);
+        if missing.is_certain {
+            effect.is_api_exempt |= effect.warnings.is_empty();
+            effect.warnings.push(text);
+        } else {
+            effect.missing.push(Missing { broker: None, what: text });
+        }
+    }
 }
 
 pub(super) fn hold_notes(client: &Client, hold: &HoldChange) -> Result<Vec<String>, Refused> {
@@ -209,7 +228,7 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
         warnings.push(warning.to_owned());
     } else if estimate.uncounted.is_empty() {
         // Part of the plan: if records arrive, the deletion is previewed again.
-        says.push(format!("Records: {}", estimate.loss.records));
+        says.push(format!("Offsets: {}", estimate.loss.records));
     }
     if !estimate.groups.is_empty() {
         let groups: Vec<&str> = estimate.groups.iter().map(String::as_str).collect();
@@ -261,7 +280,11 @@ pub(super) fn missing(topic: &str, estimate: &LossEstimate) -> Vec<Missing> {
             estimate.lacks_sizes,
             "Partition sizes are missing, so every record is counted; they need Describe on the cluster.",
         ),
-        (estimate.lacks_groups, "Consumer groups are missing: a coordinator did not respond."),
+        (estimate.lacks_groups, "Consumer groups are missing: a coordinator refused, or did not respond."),
+        (
+            estimate.may_hide_groups && !estimate.lacks_groups,
+            "Groups that you may not describe are missing; listing all needs Describe on the cluster.",
+        ),
     ];
     let others = others.into_iter().filter(|(is_missing, _)| *is_missing);
     partitions.chain(others.map(|(_, what)| Missing { broker: None, what: what.to_owned() })).collect()

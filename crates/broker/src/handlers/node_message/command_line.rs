@@ -1,4 +1,4 @@
-//! The requests of `cluster status`, `groups describe` and `users`.
+//! The requests of `cluster status`, `groups describe`, `users` and `topics alter`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +8,9 @@ use bytes::Bytes;
 use stream_admin::checklist;
 use stream_client::GroupBacklog;
 use stream_client::{Finding, PendingOffsets};
-use stream_rpc::to_json;
+use stream_rpc::{from_json, to_json};
+use stream_schema::Named;
+use stream_schema::registry::Subject;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated_fn;
@@ -17,6 +19,7 @@ use stream_wire::node_message::MessageKind;
 use super::{Request, respond_blocking, response};
 use crate::broker::Broker;
 use crate::coordinators::shards::OFFSETS_TOPIC;
+use crate::features::registry::Freshness;
 use crate::monitoring::health;
 use crate::monitoring::reports::{Viewer, symptoms};
 use crate::net::{Pending, Session};
@@ -82,6 +85,29 @@ fn visible_pending(broker: &Broker, session: &Session, group: &str) -> Option<Ve
         })
     });
     Some(transactions.collect())
+}
+
+/// For each subject, whether validation finds a schema in it; null where the client may not know, or this broker does not.
+pub(super) fn have_schemas(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
+    let (session, responder) = (request.session.clone(), request.responder);
+    Pending::beginning(async move {
+        let is_current = Box::pin(broker.schemas.catch_up(false)).await == Freshness::Current;
+        let permits = broker.permits.peer_reads.clone();
+        let found = permits.run(move || {
+            let names: Vec<String> = from_json(&content).ok_or(ErrorCode::InvalidRequest)?;
+            let has_schema = |name: &String| {
+                let subject = Subject::parse(name).ok()?;
+                if !broker.would_let(&session, Operation::Describe, ResourceType::Topic, subject.topic()) {
+                    return None;
+                }
+                let is_found = broker.schemas.registry().payload_schema(&subject, Named::No).is_some();
+                (is_found || is_current).then_some(is_found)
+            };
+            Ok::<Bytes, ErrorCode>(to_json(&names.iter().map(has_schema).collect::<Vec<_>>()))
+        });
+        let content = found.await.map_err(error_map::task_error).flatten();
+        Pending::Ready(responder.respond(&response(content)))
+    })
 }
 
 pub(super) fn jaas_users(broker: &Broker) -> Bytes {

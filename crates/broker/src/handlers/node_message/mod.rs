@@ -18,6 +18,7 @@ mod quorum;
 mod record_access;
 mod repair;
 mod restore_topic;
+mod retention_forecast;
 mod set_aside;
 mod share_state;
 
@@ -75,7 +76,7 @@ fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Resul
             let topic = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Topic, topic), ErrorCode::TopicAuthorizationFailed)
         }
-        Permission::ReadTopics => (true, ErrorCode::TopicAuthorizationFailed),
+        Permission::DescribeTopics | Permission::ReadTopics => (true, ErrorCode::TopicAuthorizationFailed),
         Permission::DescribeGroup => {
             let group = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
@@ -199,6 +200,8 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::LastTransactions => serve(request, content, |last: LastTransactionsRequest| async move {
             broker.transactions.serve_last_transactions(&last).await
         }),
+        MessageKind::ForecastRetention => retention_forecast::handle(broker, request, content),
+        MessageKind::HaveSchemas => command_line::have_schemas(broker, request, content),
         MessageKind::StampRules => request.ready(&response(dead_letters::stamp_rules(&broker, &content))),
         MessageKind::AuthorizeWriters => dead_letters::authorize_writers(broker, request, content),
         MessageKind::TakePlan => serve(request, content, |take: TakePlanRequest| async move {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use stream_console::{InvalidRecord, Log, TieredLog, TopicDedup};
+use stream_metadata::image::is_internal_topic;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 
@@ -54,9 +55,17 @@ impl From<RateValues> for Rates {
 
 impl Reporter<'_> {
     pub(super) fn add_rates(self, report: &mut Report) {
-        report.rates = self.broker.metrics.rates().into();
-        let topics = self.broker.metrics.topics().into_iter().filter(|(name, ..)| self.sees(ResourceType::Topic, name));
-        report.topic_rates = topics.map(|(name, _, rates)| (name.into(), rates.into())).collect();
+        for (name, rates) in self.broker.metrics.last_minute() {
+            // Kafka's metrics count offset commits as records. An operator who looks for traffic does not.
+            if !is_internal_topic(&name) {
+                report.rates.messages_in += rates.messages_in;
+                report.rates.bytes_in += rates.bytes_in;
+                report.rates.bytes_out += rates.bytes_out;
+            }
+            if self.sees(ResourceType::Topic, &name) {
+                report.topic_rates.insert(name.into(), rates.into());
+            }
+        }
     }
 
     pub(super) fn add_topics(self, scope: &TopicScope, report: &mut Report) {

@@ -49,6 +49,19 @@ pub(crate) struct TopicValidation {
 }
 
 impl TopicValidation {
+    /// The topics that validate with this subject.
+    pub(crate) fn topics_of(image: &MetadataImage, subject: &Subject) -> Vec<String> {
+        let mut topics = Vec::new();
+        for topic in image.topics().iter() {
+            let resource = ConfigResource { kind: ConfigResourceType::Topic, name: topic.name.to_string() };
+            let value = |key: &str| image.configs().value(&resource, key).map(str::to_owned);
+            if TopicValidation::read(&topic.name, value).is_some_and(|validation| validation.subject == *subject) {
+                topics.push(topic.name.to_string());
+            }
+        }
+        topics
+    }
+
     pub(crate) fn read(topic: &str, value: impl Fn(&str) -> Option<String>) -> Option<TopicValidation> {
         let moves_away = match value("hanzo.validation")?.as_str() {
             "reject" => false,
