@@ -27,11 +27,18 @@ impl Machine {
     pub fn probe() -> Machine {
         Machine {
             host_name: full_host_name(&rustix::system::uname().nodename().to_string_lossy()),
-            memory_bytes: memory_bytes(),
+            memory_bytes: Machine::read_memory_bytes(),
             bitnami_volume: Path::new("/bitnami/kafka").is_dir(),
             is_image: image::is_here(),
             volumes: if image::is_here() { Volumes::probe() } else { Volumes::default() },
         }
+    }
+
+    /// The memory that the process may use now. A container can be resized while it runs.
+    pub fn read_memory_bytes() -> u64 {
+        let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        let limit = least_cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"));
+        limit.unwrap_or(u64::MAX).min(machine_memory_bytes())
     }
 }
 
@@ -53,32 +60,41 @@ fn first_name_in<'a>(hosts: &'a str, node_name: &str) -> Option<&'a str> {
     hosts.lines().filter_map(of_line).find(|name| !name.starts_with("localhost"))
 }
 
-fn memory_bytes() -> u64 {
-    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limit = least_cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"));
-    limit.unwrap_or(u64::MAX).min(machine_memory_bytes())
-}
-
-/// The least memory limit of the process's cgroup and of those above it (bytes): systemd's `MemoryMax=` is far below the root, a
-/// container's is at the root of what it sees. `cgroups` is `/proc/self/cgroup`, whose paths may be those of the host: then they are not
-/// below `mount`, and only its root says something.
+/// The lowest memory limit of the process's cgroup and of those above it (bytes). systemd's `MemoryMax=` is far below the root, and a
+/// container's is at the root of what it sees. `cgroups` is `/proc/self/cgroup`.
 fn least_cgroup_limit(cgroups: &str, mount: &Path) -> Option<u64> {
-    let lines = cgroups.lines().filter_map(|line| {
+    let limit_of = |line: &str| {
         let (_, rest) = line.split_once(':')?;
         let (controllers, path) = rest.split_once(':')?;
-        match controllers {
-            "" => Some((mount.to_owned(), "memory.max", path)),
-            _ if controllers.split(',').any(|controller| controller == "memory") => {
-                Some((mount.join("memory"), "memory.limit_in_bytes", path))
-            }
-            _ => None,
+
+        // A container may get the host's path. That is not below `mount`, and then only the root has the files.
+        let ancestors = Path::new(path.trim_start_matches('/')).ancestors();
+        if controllers.is_empty() {
+            ancestors.filter_map(|dir| v2_limit(&mount.join(dir))).min()
+        } else if controllers.split(',').any(|controller| controller == "memory") {
+            ancestors.filter_map(|dir| v1_limit(&mount.join("memory").join(dir))).min()
+        } else {
+            None
         }
-    });
-    let limits = lines.flat_map(|(root, file, path)| {
-        let above = Path::new(path.trim_start_matches('/')).ancestors().map(Path::to_owned).collect::<Vec<_>>();
-        above.into_iter().filter_map(move |dir| fs::read_to_string(root.join(dir).join(file)).ok()?.trim().parse().ok())
-    });
-    limits.min()
+    };
+    cgroups.lines().filter_map(limit_of).min()
+}
+
+/// Above `memory.high`, the kernel throttles a process until it is of no use.
+fn v2_limit(dir: &Path) -> Option<u64> {
+    ["memory.max", "memory.high"].into_iter().filter_map(|file| read_number(&dir.join(file))).min()
+}
+
+/// `memory.stat` also has the limit of the parents that a container cannot see, such as that of an ECS task.
+fn v1_limit(dir: &Path) -> Option<u64> {
+    let stat = fs::read_to_string(dir.join("memory.stat")).unwrap_or_default();
+    let inherited = stat.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse::<u64>().ok());
+    inherited.into_iter().chain(read_number(&dir.join("memory.limit_in_bytes"))).min()
+}
+
+/// `None` for a missing file, and for `max`.
+fn read_number(path: &Path) -> Option<u64> {
+    fs::read_to_string(path).ok()?.trim().parse().ok()
 }
 
 fn machine_memory_bytes() -> u64 {
@@ -113,6 +129,15 @@ mod tests {
         assert_eq!(limit("12:cpu,cpuacct:/docker/ab\n5:memory:/docker/ab\n0::/docker/ab\n"), Some(3000));
         assert_eq!(limit("5:memory:/elsewhere/on/the/host\n"), Some(9_223_372_036_854_771_712));
         assert_eq!(limit(""), None);
+
+        write("system.slice/stream.service", "memory.high", "1500\n");
+        assert_eq!(limit("0::/system.slice/stream.service\n"), Some(1500));
+        write("system.slice", "memory.high", "1000\n");
+        assert_eq!(limit("0::/system.slice/stream.service\n"), Some(1000));
+
+        // A container without a limit of its own, in a task that has one.
+        write("memory", "memory.stat", "cache 7\nhierarchical_memory_limit 4000\nhierarchical_memsw_limit 9\n");
+        assert_eq!(limit("5:memory:/ecs/task/container\n"), Some(4000));
         fs::remove_dir_all(&mount).expect("removes");
     }
 
