@@ -40,6 +40,11 @@ impl Config {
         Config(fields)
     }
 
+    /// About how much memory its fields take.
+    pub(super) fn bytes(&self) -> usize {
+        super::memory::object_bytes(&self.0)
+    }
+
     fn text(&self, key: &str) -> Option<&str> {
         self.0.get(key)?.as_str()
     }

@@ -13,6 +13,7 @@ mod context;
 mod delete;
 mod error;
 mod identity;
+mod memory;
 mod metadata;
 mod mode;
 mod payload_schema;
@@ -78,6 +79,8 @@ struct Stored {
     metadata: Option<Value>,
     rule_set: Option<Value>,
     guid: Guid,
+    /// About how much memory the fields above take.
+    bytes: usize,
     /// Computed at the first comparison, so that replay parses no schema.
     fingerprint: OnceLock<Fingerprint>,
 }
@@ -103,15 +106,6 @@ impl Registry {
     pub fn schema_count(&self) -> usize {
         let live = |versions: &Arc<Versions>| versions.values().filter(|version| !version.is_deleted).count();
         self.subjects.values().map(live).sum()
-    }
-
-    /// About how much memory it takes, with the schemas that are only soft-deleted.
-    #[must_use]
-    pub fn memory_bytes(&self) -> usize {
-        const VERSION_BYTES: usize = 1024;
-        let versions: usize = self.subjects.values().map(|versions| versions.len()).sum();
-        let schemas = self.contexts.values().flat_map(|context| context.schemas());
-        versions * VERSION_BYTES + schemas.map(|(_, stored)| stored.text.len()).sum::<usize>()
     }
 
     /// Decides a change.
@@ -151,7 +145,8 @@ impl Stored {
         rule_set: Option<Value>,
     ) -> Stored {
         let guid = Guid::of(&text, &references, metadata.as_ref(), rule_set.as_ref());
-        Stored { schema_type, text, references, metadata, rule_set, guid, fingerprint: OnceLock::new() }
+        let bytes = memory::schema_bytes(&text, &references, metadata.iter().chain(&rule_set));
+        Stored { schema_type, text, references, metadata, rule_set, guid, bytes, fingerprint: OnceLock::new() }
     }
 }
 

@@ -134,6 +134,32 @@ fn a_tombstone_has_the_bytes_of_the_key_that_it_deletes() {
 }
 
 #[test]
+fn settings_and_metadata_count_as_memory() {
+    let mut book = Book::default();
+    let metadata = Some(json!({"properties": {"owner": "x".repeat(100_000)}}));
+    let schema = NewSchema { metadata, ..json_schema(&json!({"type": "null"})) };
+    book.ask(Request::Register { subject: subject("known"), schema, normalize: false }).unwrap();
+    assert!(book.registry.memory_bytes() > 100_000);
+
+    let config = |name: &str| {
+        let settings = Settings { compatibility: Some("NONE".to_owned()), ..Settings::default() };
+        Request::SetConfig { subject: Some(subject(name)), settings }
+    };
+    let mode =
+        |name: &str| Request::SetMode { subject: Some(subject(name)), mode: "READONLY".to_owned(), force: false };
+    assert!(!book.registry.grows_by(&config("known")));
+    assert!(!book.registry.grows_by(&mode("known")));
+
+    for request in [config("new"), mode("new")] {
+        let before = book.registry.memory_bytes();
+        assert!(book.registry.grows_by(&request));
+        book.ask(request.clone()).unwrap();
+        assert!(book.registry.memory_bytes() > before);
+        assert!(!book.registry.grows_by(&request));
+    }
+}
+
+#[test]
 fn nothing_remains_of_a_permanently_deleted_subject() {
     let (mut book, mut cache) = (Book::default(), ValidatorCache::default());
     book.register("gone", &event(&json!({}))).unwrap();

@@ -27,6 +27,7 @@ pub struct ValidatorCache<V> {
     /// The key and size of each entry.
     sizes: Vec<(SchemaKey, usize)>,
     bytes: usize,
+    bytes_max: usize,
     random: u64,
 }
 
@@ -52,11 +53,17 @@ impl Registry {
 
 impl<V> Default for ValidatorCache<V> {
     fn default() -> Self {
-        ValidatorCache { entries: HashMap::new(), sizes: Vec::new(), bytes: 0, random: 0 }
+        ValidatorCache { entries: HashMap::new(), sizes: Vec::new(), bytes: 0, bytes_max: TEXT_BYTES_MAX, random: 0 }
     }
 }
 
 impl<V> ValidatorCache<V> {
+    /// An empty cache for schemas with at most `text_bytes` of text together.
+    #[must_use]
+    pub fn within(text_bytes: usize) -> Self {
+        ValidatorCache { bytes_max: text_bytes.min(TEXT_BYTES_MAX), ..ValidatorCache::default() }
+    }
+
     /// The entry of a schema.
     #[must_use]
     pub fn get(&self, key: &SchemaKey) -> Option<&V> {
@@ -81,7 +88,7 @@ impl<V> ValidatorCache<V> {
         }
         let size = text_bytes.max(ENTRY_BYTES_MIN);
         self.bytes += size;
-        while self.bytes > TEXT_BYTES_MAX && !self.sizes.is_empty() {
+        while self.bytes > self.bytes_max && !self.sizes.is_empty() {
             self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let (evicted, freed) = self.sizes.swap_remove((self.random >> 33) as usize % self.sizes.len());
             self.entries.remove(&evicted);

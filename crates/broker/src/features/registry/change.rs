@@ -44,8 +44,8 @@ impl Schemas {
             return Err(timed_out("_schemas is not fully replicated yet"));
         }
 
-        let is_registration = matches!(request, Request::Register { .. });
         let registry = self.registry();
+        let grows = registry.grows_by(&request);
         let restores = restores::since_last_record(&self.context.image(), reader);
         let now = self.context.clock.wall();
         let decide = move || registry.decide_after_restores(&request, restores, now);
@@ -61,8 +61,8 @@ impl Schemas {
                 "the registry is read-only while _schemas is a mirror or is demoted",
             ));
         }
-        if is_registration {
-            self.check_memory()?;
+        if grows {
+            self.check_room_for_change().map_err(|message| RegistryError::new(42205, message))?;
         }
 
         let mut builder = BatchBuilder::new();
@@ -81,20 +81,6 @@ impl Schemas {
 
         self.wait_for(topic, end, REPLAY_WAIT_MAX).await;
         Ok(Some(Served { response: decision.answer, is_changed: true, topic, end }))
-    }
-
-    /// Every broker keeps all schemas in memory, so they may take only an eighth of the budget.
-    fn check_memory(&self) -> Result<(), RegistryError> {
-        let bytes_max = self.context.config.memory_bytes / 8;
-        if (self.registry().memory_bytes() as u64) < bytes_max {
-            return Ok(());
-        }
-
-        let message = format!(
-            "the registry has its maximum of {} of schemas: delete unused ones permanently, or raise hanzo.memory.bytes",
-            stream_admin::figure::size(bytes_max)
-        );
-        Err(RegistryError::new(42205, message))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The registry's state on this broker: its own replay of `_schemas`, and the compiled schemas.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -13,6 +14,9 @@ use tokio::time::timeout;
 
 use super::catch_up::CatchUpState;
 use crate::context::Context;
+
+/// A compiled schema takes several times its text, so the cached texts may be only `hanzo.memory.bytes` divided by this.
+const VALIDATORS_MEMORY_PART: u64 = 32;
 
 /// How far the topic is replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -28,6 +32,8 @@ pub(crate) struct Replayed {
 pub(crate) struct Schemas {
     pub(super) context: Arc<Context>,
     registry: ArcSwap<Registry>,
+    /// The registry's memory. Measuring it takes too long for a connection's thread.
+    registry_bytes: AtomicU64,
     replayed: watch::Sender<Replayed>,
     /// Held while a change is decided and stored: the next one is decided with it.
     pub(super) changing: Mutex<()>,
@@ -41,8 +47,11 @@ type TypedValidator = (SchemaType, Arc<Validator>);
 
 impl Schemas {
     pub(crate) fn new(context: Arc<Context>) -> Schemas {
-        let (registry, replayed, changing, topics_changed, validators, catch_up) = Default::default();
-        Schemas { context, registry, replayed, changing, topics_changed, validators, catch_up }
+        let text_bytes = usize::try_from(context.config.memory_bytes / VALIDATORS_MEMORY_PART).unwrap_or(usize::MAX);
+        let validators = SyncMutex::new(ValidatorCache::within(text_bytes));
+
+        let (registry, registry_bytes, replayed, changing, topics_changed, catch_up) = Default::default();
+        Schemas { context, registry, registry_bytes, replayed, changing, topics_changed, validators, catch_up }
     }
 
     /// Everything that is registered, as far as it is replayed here.
@@ -53,8 +62,29 @@ impl Schemas {
     /// Replaces the state with a newer one.
     pub(super) fn publish(&self, registry: Registry, replayed: Replayed) {
         self.validators.lock().retain_known(&registry);
+        self.registry_bytes.store(registry.memory_bytes() as u64, Ordering::Relaxed);
         self.registry.store(Arc::new(registry));
         self.replayed.send_replace(replayed);
+    }
+
+    /// Every broker keeps the whole registry in memory, so its API fills only an eighth of the budget. The error is for the client.
+    pub(super) fn check_room_for_change(&self) -> Result<(), String> {
+        self.check_room(self.context.config.memory_bytes / 8)
+    }
+
+    /// Clients may write to `_schemas` too, to move a registry in. They get twice as much, because a copy is of no use unless it is whole.
+    pub(crate) fn check_room_for_produce(&self) -> Result<(), String> {
+        self.check_room(self.context.config.memory_bytes / 4)
+    }
+
+    fn check_room(&self, bytes_max: u64) -> Result<(), String> {
+        if self.registry_bytes.load(Ordering::Relaxed) < bytes_max {
+            return Ok(());
+        }
+        Err(format!(
+            "the registry has its maximum of {} of schemas: delete unused ones permanently, or raise hanzo.memory.bytes",
+            stream_admin::figure::size(bytes_max)
+        ))
     }
 
     pub(crate) fn replayed(&self) -> Replayed {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_log::{AfterCheck, CheckError, CheckedBatch};
+use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits};
@@ -182,7 +183,7 @@ impl Submission {
     }
 }
 
-/// Rejects writes to internal topics, and to a full log directory.
+/// Rejects writes to internal topics, to a full registry, and to a full log directory.
 fn may_append(broker: &Broker, partition: &Partition, bytes: usize) -> Result<(), AppendOutcome> {
     let topic = &partition.id.topic;
     match InternalTopic::named(broker, topic).map(InternalTopic::writers) {
@@ -195,6 +196,11 @@ fn may_append(broker: &Broker, partition: &Partition, bytes: usize) -> Result<()
             return Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, message));
         }
         Some(Writers::BrokersAndClients) | None => {}
+    }
+
+    if topic == SCHEMAS_TOPIC {
+        let room = broker.schemas.check_room_for_produce();
+        room.map_err(|message| AppendOutcome::refused(ErrorCode::PolicyViolation, message))?;
     }
 
     // The reserve is for Kafka's own topics and the metadata log.
