@@ -29,6 +29,8 @@ pub struct ClusterSettings {
     pub snapshot_limits: SnapshotLimits,
     /// `hanzo.replicas.max`
     pub replicas_max: u32,
+    /// `hanzo.metadata.max.bytes`
+    pub metadata_bytes_max: u64,
     /// `controlled.shutdown.enable`
     pub controlled_shutdown: bool,
     /// `auto.leader.rebalance.enable` and `leader.imbalance.check.interval.seconds`; none for never.
@@ -99,6 +101,7 @@ impl PartialEq for ClusterSettings {
                 fetching,
                 settings.snapshot_limits,
                 settings.replicas_max,
+                settings.metadata_bytes_max,
             )
         };
         numbers(self) == numbers(other)
@@ -131,6 +134,7 @@ pub(super) fn resolve(
     Ok(ClusterSettings {
         session_timeout: millis("broker.session.timeout.ms")?,
         replicas_max: reader.int("hanzo.replicas.max")?.unsigned_abs(),
+        metadata_bytes_max: reader.long("hanzo.metadata.max.bytes")?.unsigned_abs(),
         snapshot_limits: SnapshotLimits {
             bytes: reader.long("metadata.log.max.record.bytes.between.snapshots")?.unsigned_abs(),
             interval: Some(millis("metadata.log.max.snapshot.interval.ms")?).filter(|interval| !interval.is_zero()),

@@ -80,6 +80,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.log.format",
     "hanzo.log.level",
     "hanzo.memory.bytes",
+    "hanzo.metadata.max.bytes",
     "hanzo.metrics.exporter.names",
     "hanzo.metrics.max.series",
     "hanzo.metrics.partition.labels",

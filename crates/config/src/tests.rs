@@ -60,6 +60,7 @@ fn nothing_at_all_is_a_cluster_of_one_on_loopback() {
     assert_eq!(config.flush_policy, FlushPolicy::Auto);
     assert_eq!(config.memory_bytes, 2 << 30);
     assert_eq!(config.cluster.replicas_max, 174_762);
+    assert_eq!(config.cluster.metadata_bytes_max, 512 << 20);
     assert!(config.is_sole_voter() && config.topics.auto_create);
     let http = config.http_listener.unwrap();
     assert_eq!((http.endpoint.to_string().as_str(), http.explicit), ("localhost:8080", false));

@@ -33,7 +33,8 @@ impl<Token> QuorumController<Token> {
         // After the replay, so that a new leader starts from everything that its predecessors committed.
         if let Some(leadership) = leadership {
             self.change_leadership(now, random, leadership);
-        } else if self.leading.is_none() {
+        } else if self.leading.is_none() || self.committed_index >= self.last_proposed {
+            // With nothing in flight the two images are equal. Both have replayed each record, so a leader would hold all of it twice.
             self.speculative = Arc::clone(&self.committed);
         }
 

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use stream_metadata::commands::SizeLimit;
 use stream_metadata::{Command, Controller, Decision, MetadataRecord, RandomSource, encode_entry, migration};
 use stream_types::{Now, limits};
 
@@ -91,7 +92,9 @@ impl<Token> QuorumController<Token> {
             return self.record_events(now, random, audited, decision);
         }
 
+        let size_limit = self.node.lowest_state_bytes_max().map(|(bytes_max, node)| SizeLimit { node, bytes_max });
         let controller = Controller::new(Arc::clone(&self.speculative), Arc::clone(&self.static_config))
+            .with_size_limit(size_limit)
             .with_candidates(self.candidates_for(now.monotonic, command));
         let decision = controller.handle(now, random, command);
         self.gate_features(command, decision)

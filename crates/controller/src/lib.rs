@@ -149,6 +149,13 @@ impl<Token> QuorumController<Token> {
         }
     }
 
+    /// Sets this node's `hanzo.metadata.max.bytes`. The active controller enforces the lowest one that a member has reported.
+    #[must_use]
+    pub fn with_metadata_bytes_max(mut self, bytes: u64) -> QuorumController<Token> {
+        self.node.set_state_bytes_max(bytes);
+        self
+    }
+
     /// The committed image.
     pub fn committed(&self) -> &Arc<MetadataImage> {
         &self.committed

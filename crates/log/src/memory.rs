@@ -31,6 +31,8 @@ pub enum Usage {
     Producers,
     /// What partitions remember of batches that will be retried.
     RejectedBatches,
+    /// The partitions that fetch sessions remember.
+    FetchSessions,
     /// The unused part of the connections' read buffers.
     ReadBuffers,
     /// The logs' lists of segments and of aborted transactions. Only retention limits them.

@@ -142,20 +142,26 @@ pub fn encode_entry(records: impl IntoIterator<Item: Borrow<MetadataRecord>>) ->
 }
 
 /// Reads what [`encode_entry`] wrote. An empty entry (a new leader's) has no records.
-pub fn decode_entry(bytes: Bytes) -> Result<Vec<MetadataRecord>, MetadataError> {
-    let mut decoder = Decoder::new(bytes);
+pub fn decode_entry(mut bytes: Bytes) -> Result<Vec<MetadataRecord>, MetadataError> {
     let mut records = Vec::new();
-    while decoder.remaining() > 0 {
-        let length = decoder.unsigned_varint()? as usize;
-        let rest = decoder.rest();
-        if length > rest.len() {
-            let reason = format!("its length is {length}, but {} bytes are left", rest.len());
-            return Err(MetadataError::Malformed { reason });
-        }
-        records.push(MetadataRecord::decode(rest.slice(..length))?);
-        decoder = Decoder::new(rest.slice(length..));
+    while !bytes.is_empty() {
+        records.push(take_record(&mut bytes)?);
     }
     Ok(records)
+}
+
+/// Decodes the first record of an entry, and leaves the others in `entry`.
+pub(crate) fn take_record(entry: &mut Bytes) -> Result<MetadataRecord, MetadataError> {
+    let mut decoder = Decoder::new(std::mem::take(entry));
+    let length = decoder.unsigned_varint()? as usize;
+    let rest = decoder.rest();
+    if length > rest.len() {
+        let reason = format!("its length is {length}, but {} bytes are left", rest.len());
+        return Err(MetadataError::Malformed { reason });
+    }
+
+    *entry = rest.slice(length..);
+    MetadataRecord::decode(rest.slice(..length))
 }
 
 impl From<DecodeError> for MetadataError {

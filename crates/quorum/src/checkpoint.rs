@@ -50,17 +50,24 @@ pub(crate) struct Checkpoint {
 
 impl Checkpoint {
     pub(crate) fn new(id: SnapshotId, cluster_id: String, members: Membership, data: Bytes) -> Checkpoint {
-        let mut out = BytesMut::new();
-        out.put_u32(MAGIC);
-        out.put_u32(0);
-        out.put_u64(id.index);
-        out.put_u64(id.term);
-        put_bytes(&mut out, cluster_id.as_bytes());
-        members.encode(&mut out);
-        out.put_slice(&data);
+        let mut header = BytesMut::new();
+        header.put_u32(MAGIC);
+        header.put_u32(0);
+        header.put_u64(id.index);
+        header.put_u64(id.term);
+        put_bytes(&mut header, cluster_id.as_bytes());
+        members.encode(&mut header);
+
+        // The header goes into the buffer of the data. A node with much metadata may have no memory for another copy.
+        let mut out = Vec::from(data);
+        out.reserve_exact(header.len());
+        out.extend_from_slice(&header);
+        out.rotate_right(header.len());
+
         let checksum = stream_codec::batch::crc32c(&out[8..]);
         out[4..8].copy_from_slice(&checksum.to_be_bytes());
-        Checkpoint { id, cluster_id, members, data, encoded: out.freeze() }
+        let encoded = Bytes::from(out);
+        Checkpoint { id, cluster_id, members, data: encoded.slice(header.len()..), encoded }
     }
 
     pub(crate) fn decode(encoded: Bytes) -> Result<Checkpoint, Malformed> {

@@ -62,6 +62,8 @@ pub const CONSUMER_GROUP_REGEXES_MAX: usize = 1000;
 pub const SUBSCRIPTION_REGEX_BYTES_MAX: usize = 16 * 1024;
 /// The regular expression of a subscription, compiled.
 pub const SUBSCRIPTION_REGEX_COMPILED_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// One expression in the key `match` of a subscription to client metrics, compiled (bytes). Brokers keep them all.
+pub const CLIENT_SELECTOR_COMPILED_BYTES_MAX: usize = 64 * 1024;
 /// Commands that may wait for one owner of coordinator shards.
 pub const COORDINATOR_MAILBOX_EVENTS_MAX: usize = 4096;
 /// Events of the audit trail that may wait to be written to its topic.
@@ -127,8 +129,6 @@ pub const TRANSACTIONAL_ID_PATTERN_BYTES_MAX: usize = 4096;
 pub const FETCH_SESSIONS_MAX: usize = 1000;
 /// Partitions that one Fetch reads, whether it names them or its session does: some 800 bytes each while it is answered.
 pub const FETCH_PARTITIONS_MAX: usize = 80_000;
-/// Partitions that all fetch sessions remember together; each takes some 150 bytes.
-pub const FETCH_SESSION_PARTITIONS_MAX: usize = 400_000;
 /// Longest that a connection may be silent (Kafka's `connections.max.idle.ms`, milliseconds).
 pub const CONNECTION_IDLE_MILLIS: u64 = 600_000;
 /// Deleted topics whose ids are remembered, so that what a crash leaves of their files is known as theirs.

@@ -132,6 +132,8 @@ kinds! {
         "Request the status from another broker, and check this one's network.";
     MemoryNearLimit = "memory-near-limit", Warning, Public, "reference/memory.md#the-containers-limit",
         "Raise the container's memory limit, or find what has grown.";
+    MetadataLimit = "metadata-limit", Warning, Public, "reference/memory.md#the-metadata",
+        "Delete unused topics, configurations, ACLs, quotas or users, or give the node more memory.";
     CoordinatorMemory = "coordinator-memory", Warning, Public, "reference/memory.md#groups-and-transactional-ids",
         "Find the application that makes up new ids, or raise hanzo.memory.bytes.";
     SilentVoter = "silent-voter", Problem, Public, "problems.md#brokers-and-the-quorum",

@@ -1,14 +1,16 @@
 //! The memory budget and what uses it, and the limit of the container.
 
+use stream_config::Machine;
 use stream_log::{ProducerStats, Usage};
 
 use super::families::{Families, Kind};
 use crate::broker::Broker;
 
 /// The label of each usage, and whether requests are rejected at its limit.
-const USAGES: [(&str, Usage, bool); 7] = [
+const USAGES: [(&str, Usage, bool); 8] = [
     ("producers", Usage::Producers, true),
     ("rejected_batches", Usage::RejectedBatches, false),
+    ("fetch_sessions", Usage::FetchSessions, false),
     ("read_buffers", Usage::ReadBuffers, false),
     ("log_indexes", Usage::LogIndexes, false),
     ("groups", Usage::Groups, true),
@@ -20,6 +22,8 @@ const USAGES: [(&str, Usage, bool); 7] = [
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct MemoryMetrics {
     container_limit: u64,
+    metadata: usize,
+    metadata_max: u64,
     bytes_max: usize,
     /// Of the requests that have no response yet.
     pub(crate) requests: usize,
@@ -35,7 +39,9 @@ impl MemoryMetrics {
     pub(super) fn take(broker: &Broker) -> MemoryMetrics {
         let budget = broker.memory.budget();
         MemoryMetrics {
-            container_limit: broker.config.memory_limit_bytes,
+            container_limit: Machine::read_memory_bytes(),
+            metadata: broker.image().size_bytes(),
+            metadata_max: broker.config.cluster.metadata_bytes_max,
             bytes_max: budget.bytes_max(),
             requests: broker.memory.requests(),
             responses: broker.memory.others(),
@@ -46,8 +52,12 @@ impl MemoryMetrics {
     }
 
     pub(super) fn write(&self, families: &mut Families) {
-        let help = "The memory limit of the container when the broker started, or else the machine's memory.";
+        let help = "The memory limit of the container, or else the machine's memory.";
         families.gauge("hanzo_container_memory_limit_bytes", help, self.container_limit as f64);
+        let help = "About how much memory the metadata takes on each node.";
+        families.gauge("hanzo_metadata_bytes", help, self.metadata as f64);
+        let help = "This node's limit of that, hanzo.metadata.max.bytes.";
+        families.gauge("hanzo_metadata_limit_bytes", help, self.metadata_max as f64);
         let help = "Bytes of requests that have been read and have no response yet.";
         families.gauge("hanzo_request_memory_bytes", help, self.requests as f64);
         let help = "The shared memory budget, hanzo.memory.bytes.";

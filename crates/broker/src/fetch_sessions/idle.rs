@@ -118,6 +118,7 @@ impl Drop for Watch {
 
 #[cfg(test)]
 mod tests {
+    use stream_log::MemoryBudget;
     use stream_types::NodeId;
     use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
@@ -128,8 +129,8 @@ mod tests {
     fn all_partitions_are_visited_after_the_interval_and_for_another_registration() {
         let topics = vec![FetchTopic { partitions: vec![FetchPartition::default()], ..FetchTopic::default() }];
         let request = FetchRequest { session_epoch: 0, topics, ..FetchRequest::default() };
-        let (context, _) =
-            FetchSessions::new(1).open(Monotonic::default(), 15, Some(NodeId(2)), || 1, request).unwrap();
+        let sessions = FetchSessions::new(1, &MemoryBudget::new(1 << 20));
+        let (context, _) = sessions.open(Monotonic::default(), 15, Some(NodeId(2)), || 1, request).unwrap();
         let mut session = context.lock().unwrap();
         let steps = [
             (0, Some(7), 1),

@@ -6,7 +6,7 @@
 //! - An answer to an incremental Fetch leaves out partitions that have neither records nor an error
 //!   nor a changed high watermark or log start.
 //! - Partitions that returned records go to the end, so that none starves behind a busy one.
-//! - The cache limits the number of sessions and their total of partitions. A full cache evicts sessions that were idle for
+//! - The cache limits the number of sessions and their memory. A full cache evicts sessions that were idle for
 //!   [`IDLE_BEFORE_EVICTION`], and for a follower any consumer's. Who finds no room fetches without a session.
 //! - A follower has a session for each of its fetchers. A new one replaces those that it left behind when it reconnected.
 //! - A follower's Fetch skips the partitions in which nothing has happened (`idle`).
@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use stream_codec::Str;
+use stream_log::{Charge, MemoryBudget, Usage};
 use stream_types::{ErrorCode, Monotonic, NodeId, Uuid, limits};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
@@ -33,6 +34,11 @@ const FINAL_EPOCH: i32 = -1;
 const INITIAL_EPOCH: i32 = 0;
 /// The first version that names topics by id only.
 const TOPIC_ID_VERSION: i16 = 13;
+/// Sessions may take `hanzo.memory.bytes` divided by this.
+const MEMORY_PART: usize = 4;
+/// What a session takes for a partition, and for a topic beside its name (bytes). The nodes of their maps are half empty.
+const PARTITION_BYTES: usize = 256;
+const TOPIC_BYTES: usize = 352;
 
 /// One partition as a client asked for it.
 #[derive(Debug, Clone)]
@@ -93,6 +99,8 @@ pub(crate) struct FetchSession {
     /// Where in `order` or `idle` each partition is.
     places: BTreeMap<Arc<Topic>, BTreeMap<i32, u64>>,
     next_place: u64,
+    /// What the keys of `places` take. A client may name any topics, also some that do not exist.
+    topic_bytes: usize,
 }
 
 /// A session in use.
@@ -126,13 +134,15 @@ struct Slot {
     follower: Option<NodeId>,
     /// How many the session has.
     partitions: usize,
+    bytes: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Slots {
     by_id: HashMap<i32, Slot>,
     /// Of all of them together.
     partitions: usize,
+    charge: Charge,
     evictions: u64,
     rejections: u64,
 }
@@ -152,6 +162,7 @@ impl Slots {
     fn remove(&mut self, id: i32) {
         if let Some(slot) = self.by_id.remove(&id) {
             self.partitions -= slot.partitions;
+            self.charge.resize(self.charge.bytes() - slot.bytes);
         }
     }
 
@@ -194,18 +205,19 @@ impl Slots {
 pub(crate) struct FetchSessions {
     slots: Mutex<Slots>,
     slots_max: usize,
-    partitions_max: usize,
+    bytes_max: usize,
     /// The most partitions that a session has ever had.
     largest: AtomicUsize,
 }
 
 impl FetchSessions {
     /// An empty cache of at most `slots_max` sessions.
-    pub(crate) fn new(slots_max: usize) -> FetchSessions {
+    pub(crate) fn new(slots_max: usize, budget: &Arc<MemoryBudget>) -> FetchSessions {
+        let charge = budget.charge(Usage::FetchSessions);
         FetchSessions {
-            slots: Mutex::default(),
+            slots: Mutex::new(Slots { by_id: HashMap::new(), partitions: 0, charge, evictions: 0, rejections: 0 }),
             slots_max,
-            partitions_max: limits::FETCH_SESSION_PARTITIONS_MAX,
+            bytes_max: budget.bytes_max() / MEMORY_PART,
             largest: AtomicUsize::new(0),
         }
     }
@@ -254,26 +266,31 @@ impl FetchSessions {
         }
         let session = self.find(now, id, follower)?;
         let all = session.lock().update(version, epoch, request)?;
-        let idle = session.lock().idle_count();
-        self.resize(now, id, all.len() + idle)?;
+        let (partitions, bytes) = session.lock().size();
+        self.resize(now, id, partitions, bytes)?;
         Ok((SessionContext::Incremental(session), all))
     }
 
-    /// Notes how many partitions a session has now; one that has become too large is given up.
-    fn resize(&self, now: Monotonic, id: i32, partitions: usize) -> Result<(), ErrorCode> {
+    /// Records a session's new size, and evicts it if it has grown too large.
+    fn resize(&self, now: Monotonic, id: i32, partitions: usize, bytes: usize) -> Result<(), ErrorCode> {
         let mut slots = self.slots.lock();
-        let Slots { by_id, partitions: total, .. } = &mut *slots;
+        let Slots { by_id, partitions: total, charge, .. } = &mut *slots;
         let Some(slot) = by_id.get_mut(&id) else { return Ok(()) };
-        let grows = partitions > slot.partitions;
+
+        let grows = partitions > slot.partitions || bytes > slot.bytes;
         self.largest.fetch_max(partitions, Ordering::Relaxed);
         *total = *total - slot.partitions + partitions;
+        charge.resize(charge.bytes() - slot.bytes + bytes);
         slot.partitions = partitions;
+        slot.bytes = bytes;
         if !grows {
             return Ok(());
         }
-        let (is_follower, is_too_large) = (slot.follower.is_some(), partitions > limits::FETCH_PARTITIONS_MAX);
-        while !is_too_large && slots.partitions > self.partitions_max && slots.evict(now, is_follower) {}
-        if is_too_large || slots.partitions > self.partitions_max {
+
+        let is_follower = slot.follower.is_some();
+        let is_too_large = partitions > limits::FETCH_PARTITIONS_MAX || bytes > self.bytes_max;
+        while !is_too_large && slots.charge.bytes() > self.bytes_max && slots.evict(now, is_follower) {}
+        if is_too_large || slots.charge.bytes() > self.bytes_max {
             slots.remove(id);
             slots.evictions += 1;
             return Err(ErrorCode::FetchSessionIdNotFound);
@@ -301,12 +318,18 @@ impl FetchSessions {
         if let Some(follower) = follower {
             slots.remove_abandoned(follower, requested);
         }
-        while slots.by_id.len() >= self.slots_max || slots.partitions + requested.len() > self.partitions_max {
-            if !slots.evict(now, follower.is_some()) {
+
+        // An upper bound: a topic counts again if its partitions are not together.
+        let topics = requested.chunk_by(RequestedPartition::has_topic_of);
+        let needed: usize = topics.map(|run| topic_bytes(&run[0].topic) + run.len() * PARTITION_BYTES).sum();
+        while slots.by_id.len() >= self.slots_max || slots.charge.bytes() + needed > self.bytes_max {
+            // A session that can never fit evicts no other.
+            if needed > self.bytes_max || !slots.evict(now, follower.is_some()) {
                 slots.rejections += 1;
                 return None;
             }
         }
+
         let id = loop {
             let id = random() & i32::MAX;
             if id != 0 && !slots.by_id.contains_key(&id) {
@@ -321,13 +344,17 @@ impl FetchSessions {
             idle: IdlePartitions::default(),
             places: BTreeMap::new(),
             next_place: 0,
+            topic_bytes: 0,
         };
         requested.iter().for_each(|requested| session.cache(requested));
-        let partitions = session.order.len();
+        let (partitions, bytes) = session.size();
         let session = Arc::new(Mutex::new(session));
+
+        let total_bytes = slots.charge.bytes() + bytes;
+        slots.charge.resize(total_bytes);
         slots.partitions += partitions;
         self.largest.fetch_max(partitions, Ordering::Relaxed);
-        slots.by_id.insert(id, Slot { session: Arc::clone(&session), last_used: now, follower, partitions });
+        slots.by_id.insert(id, Slot { session: Arc::clone(&session), last_used: now, follower, partitions, bytes });
         Some(session)
     }
 }
@@ -356,6 +383,12 @@ impl FetchSession {
         Ok(self.order.values().map(CachedPartition::requested).collect())
     }
 
+    /// Its number of partitions, and about how much memory it takes (bytes).
+    fn size(&self) -> (usize, usize) {
+        let partitions = self.order.len() + self.idle_count();
+        (partitions, self.topic_bytes + partitions * PARTITION_BYTES)
+    }
+
     fn contains(&self, requested: &RequestedPartition) -> bool {
         self.places.get(&topic(requested)).is_some_and(|places| places.contains_key(&requested.partition.partition))
     }
@@ -368,6 +401,7 @@ impl FetchSession {
         }
         if places.is_empty() {
             self.places.remove(topic);
+            self.topic_bytes -= topic_bytes(&topic.name);
         }
     }
 
@@ -376,6 +410,7 @@ impl FetchSession {
         if !self.places.contains_key(&topic) {
             // A copy that does not keep the request's buffer in memory.
             topic.name = topic.name.detached();
+            self.topic_bytes += topic_bytes(&topic.name);
             self.places.insert(Arc::new(topic), BTreeMap::new());
             return self.cache(requested);
         }
@@ -423,6 +458,10 @@ impl FetchSession {
 
 fn topic(requested: &RequestedPartition) -> Topic {
     Topic { name: requested.topic.clone(), id: requested.topic_id }
+}
+
+fn topic_bytes(name: &str) -> usize {
+    TOPIC_BYTES + name.len()
 }
 
 fn requested(request: FetchRequest) -> Vec<RequestedPartition> {
@@ -473,6 +512,10 @@ mod tests {
 
     const NOW: Monotonic = Monotonic::from_millis(0);
 
+    fn cache(slots_max: usize) -> FetchSessions {
+        FetchSessions::new(slots_max, &MemoryBudget::new(1 << 20))
+    }
+
     fn request(session_id: i32, session_epoch: i32, partitions: &[(i32, i64)]) -> FetchRequest {
         let partitions: Vec<FetchPartition> = partitions
             .iter()
@@ -518,7 +561,7 @@ mod tests {
 
     #[test]
     fn an_incremental_fetch_names_only_what_changed() {
-        let sessions = FetchSessions::new(10);
+        let sessions = cache(10);
         assert!(matches!(begin(&sessions, NOW, 42), SessionContext::Full(_)));
         let mut next = request(42, 1, &[(1, 9), (2, 0)]);
         next.forgotten_topics_data =
@@ -530,7 +573,7 @@ mod tests {
 
     #[test]
     fn a_wrong_epoch_id_or_naming_is_refused() {
-        let sessions = FetchSessions::new(10);
+        let sessions = cache(10);
         begin(&sessions, NOW, 42);
         let open = |id, epoch, version| sessions.open(NOW, version, None, || 0, request(id, epoch, &[])).map(|_| ());
         assert_eq!(open(7, 1, 12), Err(ErrorCode::FetchSessionIdNotFound));
@@ -543,7 +586,7 @@ mod tests {
 
     #[test]
     fn only_news_is_answered_and_busy_partitions_go_to_the_end() {
-        let sessions = FetchSessions::new(10);
+        let sessions = cache(10);
         let SessionContext::Full(session) = begin(&sessions, NOW, 42) else { panic!("there is room") };
         let all = session.lock().update(12, 1, request(42, 1, &[])).unwrap();
         assert_eq!(offsets(&all), [(0, 5), (1, 7)]);
@@ -558,7 +601,7 @@ mod tests {
 
     #[test]
     fn a_full_cache_makes_room_by_idle_sessions_only() {
-        let sessions = FetchSessions::new(1);
+        let sessions = cache(1);
         assert!(matches!(begin(&sessions, NOW, 1), SessionContext::Full(_)));
         assert!(matches!(begin(&sessions, NOW, 2), SessionContext::Sessionless));
         let later = NOW.plus(IDLE_BEFORE_EVICTION);
@@ -571,7 +614,7 @@ mod tests {
 
     #[test]
     fn a_follower_evicts_a_consumer_and_has_one_session() {
-        let sessions = FetchSessions::new(2);
+        let sessions = cache(2);
         let follow = |node, id| sessions.open(NOW, 12, Some(NodeId(node)), || id, request(0, 0, &[(0, 5)])).unwrap().0;
         begin(&sessions, NOW, 1);
         begin(&sessions, NOW, 2);
@@ -586,7 +629,7 @@ mod tests {
 
     #[test]
     fn a_follower_has_a_session_for_each_fetcher() {
-        let sessions = FetchSessions::new(100);
+        let sessions = cache(100);
         let follow = |id: i32, index| {
             let now = NOW.plus(Duration::from_millis(id.unsigned_abs().into()));
             sessions.open(now, 12, Some(NodeId(7)), || id, request(0, 0, &[(index, 5)])).unwrap();
@@ -605,7 +648,7 @@ mod tests {
 
     #[test]
     fn a_session_becomes_a_followers_with_its_acl() {
-        let sessions = FetchSessions::new(2);
+        let sessions = cache(2);
         begin(&sessions, NOW, 1);
         sessions.open(NOW, 12, Some(NodeId(7)), || 0, request(1, 1, &[])).unwrap();
         assert_eq!((sessions.stats().consumers, sessions.stats().followers), (0, 1));
@@ -613,7 +656,7 @@ mod tests {
 
     #[test]
     fn a_growing_session_of_a_follower_evicts_a_consumer() {
-        let sessions = FetchSessions { partitions_max: 3, ..FetchSessions::new(10) };
+        let sessions = FetchSessions { bytes_max: 2 * topic_bytes("t") + 3 * PARTITION_BYTES, ..cache(10) };
         begin(&sessions, NOW, 1);
         let follow =
             |id, epoch, index| sessions.open(NOW, 12, Some(NodeId(7)), || 2, request(id, epoch, &[(index, 0)]));
@@ -624,7 +667,7 @@ mod tests {
 
     #[test]
     fn a_session_too_many_partitions_is_none() {
-        let sessions = FetchSessions { partitions_max: 3, ..FetchSessions::new(10) };
+        let sessions = FetchSessions { bytes_max: topic_bytes("t") + 3 * PARTITION_BYTES, ..cache(10) };
         assert!(matches!(begin(&sessions, NOW, 1), SessionContext::Full(_)));
         assert!(matches!(begin(&sessions, NOW, 2), SessionContext::Sessionless));
         let grown =
@@ -633,5 +676,34 @@ mod tests {
         assert!(sessions.has_more_than(2, 1) && !sessions.has_more_than(3, 1) && !sessions.has_more_than(0, 2));
         assert!(matches!(grown(2, &[(3, 0)]), Err(ErrorCode::FetchSessionIdNotFound)));
         assert!(matches!(begin(&sessions, NOW, 2), SessionContext::Full(_)), "what it had is free again");
+    }
+
+    #[test]
+    fn the_names_of_unknown_topics_count_against_the_budget() {
+        let budget = MemoryBudget::new(1 << 20);
+        let sessions = FetchSessions::new(1000, &budget);
+        let name = |number: i32| Str::from(format!("{number:030000}"));
+        let naming = |id, epoch, number| {
+            let mut request = request(id, epoch, &[(0, 0)]);
+            request.topics[0].topic = name(number);
+            request
+        };
+        let begins = |id: &i32| {
+            matches!(sessions.open(NOW, 12, None, || *id, naming(0, 0, *id)), Ok((SessionContext::Full(_), _)))
+        };
+
+        assert_eq!((1..100).filter(begins).count(), 8);
+        let full = budget.charged(Usage::FetchSessions);
+        assert!((240_000..=budget.bytes_max() / MEMORY_PART).contains(&full), "{full}");
+
+        let mut replacing = naming(1, 1, 100);
+        replacing.forgotten_topics_data =
+            vec![ForgottenTopic { topic: name(1), topic_id: Uuid::ZERO, partitions: vec![0] }];
+        sessions.open(NOW, 12, None, || 0, replacing).unwrap();
+        assert_eq!(budget.charged(Usage::FetchSessions), full, "a forgotten topic frees its name");
+
+        let grown = sessions.open(NOW, 12, None, || 0, naming(1, 2, 101));
+        assert!(matches!(grown, Err(ErrorCode::FetchSessionIdNotFound)));
+        assert_eq!(budget.charged(Usage::FetchSessions), full / 8 * 7);
     }
 }

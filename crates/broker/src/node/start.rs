@@ -194,7 +194,7 @@ fn assemble(
         workers,
         replication,
         disk_watch,
-        fetch_sessions: FetchSessions::new(config.network.fetch_sessions_max),
+        fetch_sessions: FetchSessions::new(config.network.fetch_sessions_max, memory.budget()),
         long_requests: LazyRuntime::new(Arc::clone(&context.host), "long-request", limits::LONG_REQUEST_THREADS),
         producer_ids: ProducerIds::default(),
         mirrors: Arc::new(Mirrors::new(shared(), services)),
@@ -404,6 +404,7 @@ fn start_controller(
         peers: cluster::peer_settings(config, &data_dir.cluster_id),
         session_timeout: config.cluster.session_timeout,
         snapshot_limits: config.cluster.snapshot_limits,
+        metadata_bytes_max: config.cluster.metadata_bytes_max,
         describe_change,
         published,
     });

@@ -54,6 +54,8 @@ pub(crate) struct ControllerStart {
     /// `broker.session.timeout.ms`
     pub(crate) session_timeout: Duration,
     pub(crate) snapshot_limits: SnapshotLimits,
+    /// `hanzo.metadata.max.bytes`
+    pub(crate) metadata_bytes_max: u64,
     /// The audit events of a command.
     pub(crate) describe_change: DescribeChange,
     /// Where committed images go.
@@ -114,6 +116,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     let peers = Arc::new(Peers::new(start.peers, Arc::clone(&mailbox) as Arc<dyn PeerListener>));
 
     let controller = QuorumController::new(node, start.image, start.static_config, SNAPSHOT_ENTRIES)
+        .with_metadata_bytes_max(start.metadata_bytes_max)
         .with_audit(start.describe_change);
     let mut driver = Driver {
         host: Arc::clone(&start.host),

@@ -174,7 +174,7 @@ impl ServerConfig {
         }
         values::infer_continuous_backup(&mut settings)?;
         infer_memory(&mut settings, machine);
-        infer_replicas_max(&mut settings, machine);
+        infer_cluster_limits(&mut settings, machine);
         let mut config = build(settings, machine, declared)?;
         config.is_ephemeral = arguments.ephemeral;
         ports::check(&config)?;
@@ -211,13 +211,23 @@ pub(super) fn infer_memory(settings: &mut Settings, machine: &Machine) {
     settings.infer("hanzo.memory.bytes", &memory, "a quarter of this machine's or container's memory");
 }
 
-/// Replicas are not part of `hanzo.memory.bytes`, so their limit follows the machine and not that key.
-fn infer_replicas_max(settings: &mut Settings, machine: &Machine) {
+/// Replicas and metadata are not part of `hanzo.memory.bytes`, so their limits follow the machine and not that key.
+fn infer_cluster_limits(settings: &mut Settings, machine: &Machine) {
     /// A replica takes up to 20 KiB of this (`benches/replicas`). The rest is for the budget and for clients.
     const MEMORY_PER_REPLICA_BYTES: u64 = 48 << 10;
+    /// A node can hold the metadata four times at once: the image, one with uncommitted changes, a snapshot and a backup.
+    /// Together they get a quarter of its memory.
+    const METADATA_PART: u64 = 16;
 
     let replicas = (machine.memory_bytes / MEMORY_PER_REPLICA_BYTES).clamp(1, i32::MAX as u64);
     settings.infer("hanzo.replicas.max", &replicas.to_string(), "this machine's or container's memory");
+
+    let bytes = (machine.memory_bytes / METADATA_PART).max(1);
+    settings.infer(
+        "hanzo.metadata.max.bytes",
+        &bytes.to_string(),
+        "a sixteenth of this machine's or container's memory",
+    );
 }
 
 /// Whether a file has certificates and no key: the Bitnami image's directory holds both, and certificates are for

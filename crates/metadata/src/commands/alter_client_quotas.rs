@@ -68,11 +68,13 @@ impl Controller {
         let mut records = Vec::new();
         let mut entries = Vec::new();
         let mut answered = HashSet::new();
+        let mut room = self.size_room();
         for (entity, changes) in &command.entries {
             let mut sorted = entity.clone();
             sorted.sort();
             let outcome = if answered.insert(sorted.clone()) {
                 self.changed_quotas(&sorted, changes)
+                    .and_then(|changed| self.take_room(&mut room, &changed).map(|()| changed))
             } else {
                 Err(duplicate(&sorted))
             };

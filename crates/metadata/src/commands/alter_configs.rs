@@ -158,6 +158,7 @@ impl Controller {
         let mut records = Vec::new();
         let mut resources = Vec::new();
         let mut answered = BTreeSet::new();
+        let mut room = self.size_room();
         for (resource, asked) in requested {
             if !answered.insert(resource) {
                 continue;
@@ -169,6 +170,7 @@ impl Controller {
                 self.check_resource(resource)
                     .and_then(|()| changes_of(resource, asked))
                     .and_then(|changes| self.checked_records(resource, &changes))
+                    .and_then(|changed| self.take_room(&mut room, &changed).map(|()| changed))
             };
             let outcome = outcome.map(|changed| {
                 if !validate_only {

@@ -103,7 +103,9 @@ impl Controller {
             }
         }
         let mut records = Vec::new();
+        let mut room = self.size_room();
         let users = changes.into_iter().map(|(user, outcome)| {
+            let outcome = outcome.and_then(|changed| self.take_room(&mut room, &changed).map(|()| changed));
             let outcome = outcome.map(|changed| records.extend(changed));
             (user.to_owned(), outcome)
         });

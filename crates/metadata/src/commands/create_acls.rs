@@ -6,11 +6,13 @@
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
+use stream_codec::stored::metadata::AccessControlEntryRecord;
 use stream_types::limits::ACLS_PER_REQUEST_MAX;
 use stream_types::{ErrorCode, Uuid};
 
 use super::{ApiError, Controller, Decision, RandomSource};
 use crate::acl::{ANY, AclBinding, CLUSTER, CLUSTER_NAME, LITERAL, NewAcl, PREFIXED};
+use crate::record::MetadataRecord;
 
 /// ACLs to keep.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -37,16 +39,24 @@ impl Controller {
         let mut given: HashSet<Uuid> = HashSet::new();
         let mut records = Vec::new();
         let mut results = Vec::with_capacity(command.acls.len());
+        let mut room = self.size_room();
         for acl in &command.acls {
-            let checked = check(&acl.binding());
-            if checked.is_ok() && !self.image.security().acls.contains(acl.binding()) && requested.insert(acl.binding())
-            {
-                let mut record = acl.record();
-                record.id = self.new_acl_id(random, &given);
-                given.insert(record.id);
-                records.push(record.into());
+            let binding = acl.binding();
+            let checked = check(&binding);
+            if checked.is_err() || self.image.security().acls.contains(binding) || requested.contains(&binding) {
+                results.push(checked);
+                continue;
             }
-            results.push(checked);
+
+            let id = self.new_acl_id(random, &given);
+            let record = MetadataRecord::from(AccessControlEntryRecord { id, ..acl.record() });
+            let result = self.take_room(&mut room, std::slice::from_ref(&record));
+            if result.is_ok() {
+                requested.insert(binding);
+                given.insert(id);
+                records.push(record);
+            }
+            results.push(result);
         }
         Decision { records, reply: CreateAclsReply { results } }
     }

@@ -53,7 +53,7 @@ impl Controller {
         let mut records = Vec::new();
         let mut topics = Vec::new();
         let mut answered = HashSet::new();
-        let mut allowance = Allowance::of(&self.image);
+        let mut allowance = Allowance::of(self);
         for topic in &command.topics {
             if !answered.insert(topic.name.as_str()) {
                 continue;
@@ -141,6 +141,7 @@ impl Controller {
             record.partition_id = index as i32;
             records.push(record.into());
         }
+        self.take_room(&mut allowance.size, &records)?;
         Ok(records)
     }
 

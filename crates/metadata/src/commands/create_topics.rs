@@ -3,7 +3,7 @@
 //! - Each topic succeeds or fails on its own. The records of all that succeed are committed atomically.
 //! - -1 partitions or replicas mean `num.partitions` and `default.replication.factor`; a manual
 //!   assignment demands -1 for both.
-//! - A topic for whose replicas the brokers have no room is POLICY_VIOLATION.
+//! - A topic for whose replicas or metadata the nodes have no room is POLICY_VIOLATION.
 //! - A name twice in one request is INVALID_REQUEST, and none of them is created.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -16,12 +16,13 @@ use stream_types::{ErrorCode, NodeId, Uuid};
 
 use super::placement::{Wanted, place};
 use super::replica_limit::Room;
+use super::size_limit::SizeRoom;
 use super::topic_name::{can_collide, check_topic_name, metric_name};
 use super::{ApiError, Controller, Decision, RandomSource, dead_letters};
 use crate::config_def::{
     MinInsyncReplicas, check_topic_change, check_topic_relations, default_replication_factor, normalize, topic_key,
 };
-use crate::image::{ConfigResourceType, MetadataImage, PartitionImage, SCHEMAS_TOPIC, partition_record};
+use crate::image::{ConfigResourceType, PartitionImage, SCHEMAS_TOPIC, partition_record};
 use crate::record::MetadataRecord;
 
 /// Topics to create.
@@ -47,7 +48,7 @@ pub struct NewTopic {
     pub assignments: Vec<(i32, Vec<i32>)>,
     /// Configuration keys and values.
     pub configs: Vec<(String, Option<String>)>,
-    /// Whether it may take brokers above `hanzo.replicas.max`: it is internal, or restored. Clients cannot set this.
+    /// Whether it may exceed `hanzo.replicas.max` and `hanzo.metadata.max.bytes`: it is internal, or restored. Clients cannot set this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_exceed_limits: bool,
 }
@@ -92,11 +93,16 @@ pub struct CreatedTopic {
 pub(super) struct Allowance {
     partitions: usize,
     pub(super) room: Room,
+    pub(super) size: SizeRoom,
 }
 
 impl Allowance {
-    pub(super) fn of(image: &MetadataImage) -> Allowance {
-        Allowance { partitions: PARTITIONS_PER_REQUEST_MAX, room: Room::of(image) }
+    pub(super) fn of(controller: &Controller) -> Allowance {
+        Allowance {
+            partitions: PARTITIONS_PER_REQUEST_MAX,
+            room: Room::of(&controller.image),
+            size: controller.size_room(),
+        }
     }
 
     pub(super) fn take_partitions(&mut self, count: usize) -> Result<(), ApiError> {
@@ -119,7 +125,7 @@ impl Controller {
 
         // The image does not change during a command, so these account for the command's earlier topics.
         let mut metric_names = self.metric_names(command);
-        let mut allowance = Allowance::of(&self.image);
+        let mut allowance = Allowance::of(self);
 
         let mut records = Vec::new();
         let mut results = Vec::new();
@@ -162,12 +168,6 @@ impl Controller {
         let mut left = allowance.clone();
         let partitions = self.new_partitions_of(random, topic, &configs, &mut left)?;
 
-        // Nothing fails from here on, so a rejected topic uses up neither partitions nor a name.
-        *allowance = left;
-        if can_collide(&topic.name) {
-            metric_names.insert(metric_name(&topic.name), topic.name.clone());
-        }
-
         let first = partitions.first().expect("a validated topic has at least one partition");
         let created = CreatedTopic {
             topic_id: self.new_topic_id(random),
@@ -176,6 +176,15 @@ impl Controller {
             configs,
         };
         let records = creation_records(&topic.name, &created, &partitions);
+        if !topic.may_exceed_limits {
+            self.take_room(&mut left.size, &records)?;
+        }
+
+        // Nothing fails from here on, so a rejected topic uses up neither partitions nor a name.
+        *allowance = left;
+        if can_collide(&topic.name) {
+            metric_names.insert(metric_name(&topic.name), topic.name.clone());
+        }
         Ok((records, created))
     }
 

@@ -84,6 +84,9 @@ impl Controller {
             let message = format!("the cluster has its maximum of {DELEGATION_TOKENS_MAX} delegation tokens");
             return Decision::nothing(Err(ApiError::new(ErrorCode::PolicyViolation, message)));
         }
+        if let Err(error) = self.check_token_room(&record) {
+            return Decision::nothing(Err(error));
+        }
         Decision { records: vec![record.clone().into()], reply: Ok(record) }
     }
 

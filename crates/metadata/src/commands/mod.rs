@@ -41,6 +41,7 @@ mod report_replica;
 mod restarted_replicas;
 mod restore_topic;
 mod sent;
+mod size_limit;
 mod staged_users;
 mod step_aside;
 mod tiered;
@@ -89,6 +90,7 @@ pub use replica_limit::{REPLICAS_MAX_KEY, ReportReplicaLimit, has_room, replica_
 pub use report_logs::{LogReport, ReportLogs};
 pub use report_replica::{ReplicaReport, ReportReplica};
 pub use restore_topic::RestoreTopic;
+pub use size_limit::{METADATA_BYTES_MAX_KEY, SizeLimit};
 pub use staged_users::are_users_staged;
 pub use step_aside::{Candidates, Obstacle, StepAside, Unserved};
 pub use tiered::{CommitManifest, CompleteTieredRemoval};
@@ -266,12 +268,13 @@ pub struct Controller {
     image: Arc<MetadataImage>,
     config: Arc<StaticConfig>,
     candidates: Candidates,
+    size_limit: Option<SizeLimit>,
 }
 
 impl Controller {
     /// A controller that decides on this image, with defaults from this node's configuration.
     pub fn new(image: Arc<MetadataImage>, config: Arc<StaticConfig>) -> Self {
-        Controller { image, config, candidates: Candidates::default() }
+        Controller { image, config, candidates: Candidates::default(), size_limit: None }
     }
 
     /// The image that decisions are made on.

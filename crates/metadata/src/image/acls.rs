@@ -61,10 +61,10 @@ impl Acls {
         self.by_id.changes_since(&before.by_id)
     }
 
-    pub(super) fn insert(&mut self, acl: &AccessControlEntryRecord) {
+    pub(super) fn insert(&mut self, acl: AccessControlEntryRecord) {
         self.remove(&acl.id);
-        self.index.insert(key(acl.into(), acl.id), ());
-        self.by_id.insert(acl.id, acl.clone());
+        self.index.insert(key((&acl).into(), acl.id), ());
+        self.by_id.insert(acl.id, acl);
     }
 
     pub(super) fn remove(&mut self, id: &Uuid) {

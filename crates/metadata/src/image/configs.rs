@@ -109,6 +109,11 @@ impl ConfigsImage {
         all.into_iter()
     }
 
+    /// How many resources have stored values.
+    pub(super) fn resource_count(&self) -> usize {
+        self.parts.iter().map(|part| part.len()).sum()
+    }
+
     pub(super) fn parts(&self) -> &[Arc<Part>] {
         &self.parts
     }

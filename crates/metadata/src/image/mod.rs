@@ -21,6 +21,7 @@ mod reassignment;
 mod recovery;
 mod replay;
 mod security;
+mod size;
 mod snapshot;
 mod store;
 mod tiered;
@@ -48,6 +49,7 @@ pub use mirror::{
 pub(crate) use mirror_records::mark_record;
 pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};
+pub(crate) use size::token_bytes;
 pub(crate) use snapshot::{partition_record, register_broker, register_controller};
 pub(crate) use store::claim_record;
 pub(crate) use tiered::manifest_record;
@@ -79,6 +81,8 @@ pub struct MetadataImage {
     pub(crate) history: history::History,
     pub(crate) broker_epoch_highest: i64,
     pub(crate) deleted_topics: Arc<VecDeque<Uuid>>,
+    /// The part of [`MetadataImage::size_bytes`] that replay keeps up to date.
+    pub(crate) record_bytes: usize,
 }
 
 impl MetadataImage {

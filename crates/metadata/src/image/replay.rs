@@ -15,14 +15,14 @@ use stream_codec::stored::metadata::{
 };
 use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid, limits};
 
-use super::security::{QuotaEntity, quota_entity};
+use super::security::{QuotaEntity, detached_acl, detached_credential, detached_token, quota_entity};
 use super::{
     BrokerRegistration, ConfigResource, ConfigResourceType, ControllerRegistration, Endpoint, LeaderRecoveryState,
     MetadataImage, PartitionImage, PartitionRecovery, SecurityProtocol, SupportedVersions, TopicImage,
 };
 use crate::commands::ConsoleSession;
 use crate::error::MetadataError;
-use crate::record::{MetadataRecord, decode_entry};
+use crate::record::{MetadataRecord, take_record};
 
 /// `leader` of a PartitionChangeRecord that leaves the leader alone.
 const NO_LEADER_CHANGE: i32 = -2;
@@ -30,9 +30,13 @@ const NO_LEADER_CHANGE: i32 = -2;
 const NO_RECOVERY_CHANGE: i8 = -1;
 
 impl MetadataImage {
-    /// Applies every record of one Raft entry.
-    pub fn replay_entry(&mut self, entry: Bytes) -> Result<(), MetadataError> {
-        self.replay_all(&decode_entry(entry)?)
+    /// Applies every record of one Raft entry, or of a snapshot. After an error, discard the image: it has only some of them.
+    pub fn replay_entry(&mut self, mut entry: Bytes) -> Result<(), MetadataError> {
+        // One at a time: the decoded records of a whole snapshot would take more memory than the image.
+        while !entry.is_empty() {
+            self.replay(&take_record(&mut entry)?)?;
+        }
+        Ok(())
     }
 
     /// Applies records in order. After an error, discard the image: it has only some of them.
@@ -45,6 +49,15 @@ impl MetadataImage {
 
     /// Applies one record. An error leaves the image as it was.
     pub fn replay(&mut self, record: &MetadataRecord) -> Result<(), MetadataError> {
+        let growth = self.record_growth(record);
+        self.apply(record)?;
+
+        self.record_bytes = self.record_bytes.saturating_add_signed(growth);
+        self.history.replay(record);
+        Ok(())
+    }
+
+    fn apply(&mut self, record: &MetadataRecord) -> Result<(), MetadataError> {
         match record {
             MetadataRecord::RegisterBroker(record) => self.replay_register_broker(record)?,
             MetadataRecord::UnregisterBroker(record) => self.replay_unregister_broker(record),
@@ -101,8 +114,6 @@ impl MetadataImage {
             | MetadataRecord::AbortTransaction(_)
             | MetadataRecord::ControllerTerm(_) => {}
         }
-
-        self.history.replay(record);
         Ok(())
     }
 
@@ -358,13 +369,15 @@ impl MetadataImage {
     fn replay_security(&mut self, record: &MetadataRecord) {
         let security = Arc::make_mut(&mut self.security);
         match record {
-            MetadataRecord::AccessControlEntry(acl) => security.acls.insert(acl),
+            MetadataRecord::AccessControlEntry(acl) => security.acls.insert(detached_acl(acl)),
             MetadataRecord::RemoveAccessControlEntry(removed) => security.acls.remove(&removed.id),
             MetadataRecord::DeclaredAcls(declared) => {
                 security.declared_acls = Arc::new(declared.ids.iter().copied().collect())
             }
             MetadataRecord::UserScramCredential(credential) => {
-                security.scram.insert((credential.name.to_string(), credential.mechanism), credential.clone());
+                security
+                    .scram
+                    .insert((credential.name.to_string(), credential.mechanism), detached_credential(credential));
             }
             MetadataRecord::RemoveUserScramCredential(removed) => {
                 security.scram.remove(&(removed.name.to_string(), removed.mechanism));
@@ -377,7 +390,7 @@ impl MetadataImage {
                 security.console_sessions.remove(removed.id.as_str());
             }
             MetadataRecord::DelegationToken(token) => {
-                security.tokens.insert(token.token_id.to_string(), token.clone());
+                security.tokens.insert(token.token_id.to_string(), detached_token(token));
             }
             MetadataRecord::RemoveDelegationToken(removed) => {
                 security.tokens.remove(removed.token_id.as_str());

@@ -3,7 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stream_codec::stored::metadata::{ClientQuotaRecord, DelegationTokenRecord, UserScramCredentialRecord};
+use bytes::Bytes;
+use stream_codec::Str;
+use stream_codec::stored::metadata::{
+    AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, UserScramCredentialRecord,
+};
 use stream_types::Uuid;
 use stream_types::cow_map::CowMap;
 
@@ -39,4 +43,35 @@ pub(super) fn quota_entity(record: &ClientQuotaRecord) -> QuotaEntity {
         .collect();
     entity.sort();
     entity
+}
+
+// A decoded record consists of slices of its entry or snapshot. The image stores copies, or one ACL would keep all of that in memory.
+
+pub(super) fn detached_acl(acl: &AccessControlEntryRecord) -> AccessControlEntryRecord {
+    AccessControlEntryRecord {
+        resource_name: acl.resource_name.detached(),
+        principal: acl.principal.detached(),
+        host: acl.host.detached(),
+        ..acl.clone()
+    }
+}
+
+pub(super) fn detached_credential(credential: &UserScramCredentialRecord) -> UserScramCredentialRecord {
+    UserScramCredentialRecord {
+        name: credential.name.detached(),
+        salt: Bytes::copy_from_slice(&credential.salt),
+        stored_key: Bytes::copy_from_slice(&credential.stored_key),
+        server_key: Bytes::copy_from_slice(&credential.server_key),
+        ..credential.clone()
+    }
+}
+
+pub(super) fn detached_token(token: &DelegationTokenRecord) -> DelegationTokenRecord {
+    DelegationTokenRecord {
+        owner: token.owner.detached(),
+        requester: token.requester.detached(),
+        renewers: token.renewers.iter().map(Str::detached).collect(),
+        token_id: token.token_id.detached(),
+        ..token.clone()
+    }
 }

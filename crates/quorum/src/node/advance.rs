@@ -316,8 +316,7 @@ impl Node {
             self.note_snapshot_sent(message.to);
         }
         if message.get_msg_type() == MessageType::MsgHeartbeatResponse {
-            // Raft does not use this field here. Releases without feature levels leave it at 0.
-            message.index = u64::from(self.level.unsigned_abs());
+            self.add_capabilities(&mut message);
         }
 
         let envelope = self.envelope(to.node, to.directory, Body::Raft(Box::new(message)));

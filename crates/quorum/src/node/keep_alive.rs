@@ -35,7 +35,8 @@ impl Node {
             StateRole::Follower => {
                 // The candidate may win without this vote, while that is being synced.
                 let to = if raft.leader_id == INVALID_ID { raft.vote } else { raft.leader_id };
-                let response = Message { to, index: u64::from(self.level.unsigned_abs()), ..Message::default() };
+                let mut response = Message { to, ..Message::default() };
+                self.add_capabilities(&mut response);
                 encode(MessageType::MsgHeartbeatResponse, response).into_iter().collect()
             }
             StateRole::PreCandidate | StateRole::Candidate => Vec::new(),

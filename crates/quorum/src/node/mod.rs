@@ -181,6 +181,8 @@ pub struct Node {
     discovered_voters: Vec<NodeId>,
     /// The highest feature level that this node supports.
     level: i16,
+    /// How large a state machine this node can hold (bytes); 0 if it has no limit.
+    state_bytes_max: u64,
     /// Replicas that wrote to us, so that they can be answered before they are members.
     correspondents: BTreeMap<u64, Replica>,
     /// Strangers with the id of a member that is alive, and the tick at which each came first.

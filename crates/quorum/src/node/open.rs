@@ -86,6 +86,7 @@ impl Node {
             rejoin,
             discovered_voters: Vec::new(),
             level: 0,
+            state_bytes_max: 0,
             correspondents: BTreeMap::new(),
             twins: BTreeMap::new(),
             leaderless: BTreeSet::new(),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raft::StateRole;
+use raft::eraftpb::Message;
 use serde::{Deserialize, Serialize};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Now, Offset, Uuid};
 
@@ -17,8 +18,22 @@ use crate::replica::{Replica, node_of};
 pub(super) struct Contact {
     last_heard: Option<Now>,
     last_caught_up: Option<Now>,
-    /// The feature level in its last heartbeat response.
-    level: Option<i16>,
+    /// From its last heartbeat response.
+    capabilities: Option<Capabilities>,
+}
+
+/// What a node reports with each heartbeat response, in two fields that Raft does not use there. A release that does not know one
+/// leaves it at 0, and ignores it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Capabilities {
+    level: i16,
+    state_bytes_max: u64,
+}
+
+impl Capabilities {
+    pub(super) fn of(response: &Message) -> Capabilities {
+        Capabilities { level: i16::try_from(response.index).unwrap_or(0), state_bytes_max: response.reject_hint }
+    }
 }
 
 /// The quorum as this node sees it.
@@ -117,7 +132,30 @@ impl Node {
         }
         let responds = |id: u64| self.silence(id).is_some_and(|silence| silence < SILENCE_OF_THE_DEAD);
         let responding = self.members.replicas_of(node).filter(|(id, _)| responds(*id));
-        responding.filter_map(|(id, _)| self.contacts.get(&id)?.level).min()
+        responding.filter_map(|(id, _)| Some(self.contacts.get(&id)?.capabilities?.level)).min()
+    }
+
+    /// Sets how large a state machine this node can hold (bytes), which it reports to every leader.
+    pub fn set_state_bytes_max(&mut self, bytes: u64) {
+        // It travels in the field of a Raft index, and peers refuse a message with a much larger one.
+        self.state_bytes_max = bytes.min(1 << 60);
+    }
+
+    /// The lowest such limit, and the member that has it. One that has gone silent counts with its last report: it has to start again.
+    pub fn lowest_state_bytes_max(&self) -> Option<(u64, NodeId)> {
+        let others = self
+            .members
+            .replicas
+            .iter()
+            .filter(|(id, _)| **id != self.id)
+            .filter_map(|(id, replica)| Some((self.contacts.get(id)?.capabilities?.state_bytes_max, replica.node)));
+        others.chain([(self.state_bytes_max, self.replica.node)]).filter(|(bytes, _)| *bytes > 0).min()
+    }
+
+    /// Writes this node's [`Capabilities`] into its heartbeat response.
+    pub(super) fn add_capabilities(&self, response: &mut Message) {
+        response.index = u64::from(self.level.unsigned_abs());
+        response.reject_hint = self.state_bytes_max;
     }
 
     /// Which replica this node is.
@@ -143,13 +181,13 @@ impl Node {
         }
     }
 
-    pub(super) fn note_contact(&mut self, id: u64, level: Option<i16>) {
+    pub(super) fn note_contact(&mut self, id: u64, capabilities: Option<Capabilities>) {
         let raft = &self.raw.raft;
         let Some(progress) = raft.prs().get(id).filter(|_| raft.state == StateRole::Leader) else { return };
         let caught_up = progress.matched >= raft.raft_log.last_index();
         let contact = self.contacts.entry(id).or_default();
         contact.last_heard = Some(self.now);
-        contact.level = level.or(contact.level);
+        contact.capabilities = capabilities.or(contact.capabilities);
         if caught_up {
             contact.last_caught_up = Some(self.now);
         }

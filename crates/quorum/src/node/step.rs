@@ -8,6 +8,7 @@ use raft::{INVALID_ID, StateRole};
 use stream_types::{NodeId, Uuid};
 
 use super::Node;
+use super::status::Capabilities;
 use super::tick::TICK_MILLIS;
 use crate::election_timer::ELECTION_TICKS;
 use crate::error::StepError;
@@ -190,11 +191,11 @@ impl Node {
         }
         let verified = self.verify_heartbeat(&mut message);
         self.forget_acknowledgements(&message);
-        let level = (kind == MessageType::MsgHeartbeatResponse).then(|| i16::try_from(message.index).unwrap_or(0));
+        let capabilities = (kind == MessageType::MsgHeartbeatResponse).then(|| Capabilities::of(&message));
         // Messages of strangers and of earlier terms are refused by the library; that is no error.
         let _ = self.raw.step(message);
         if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) {
-            self.note_contact(id, level);
+            self.note_contact(id, capabilities);
         }
         self.timer.settle(&mut self.raw);
         verified

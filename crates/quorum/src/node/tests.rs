@@ -172,6 +172,21 @@ fn a_heartbeat_does_not_commit_the_restored_tail_of_an_earlier_leader() {
 }
 
 #[test]
+fn a_heartbeat_response_has_the_limit_of_the_state_machine() {
+    let mut node = member(&CrashDisk::default());
+    assert_eq!(node.lowest_state_bytes_max(), None);
+
+    // The largest limit must not make the response unreadable.
+    for (bytes, reported) in [(5_000, 5_000), (u64::MAX, 1 << 60)] {
+        node.set_state_bytes_max(bytes);
+        send(&mut node, 1, raft(MessageType::MsgHeartbeat, |message| message.term = 1)).unwrap();
+        let has_limit = |body: &Body| matches!(body, Body::Raft(message) if message.reject_hint == reported);
+        assert!(advance(&mut node).iter().any(has_limit));
+        assert_eq!(node.lowest_state_bytes_max(), Some((reported, NodeId(2))));
+    }
+}
+
+#[test]
 fn impossible_messages_are_refused() {
     let mut node = member(&CrashDisk::default());
     let mut gap = entries();

@@ -51,7 +51,7 @@ fn given(output: &Output) -> Vec<String> {
     let lines: Vec<&str> = given.lines().collect();
     let pairs = lines.chunks(2).map(|pair| format!("{} {}", pair[1], pair[0]));
     pairs
-        .filter(|line| !line.starts_with("hanzo.replicas.max="))
+        .filter(|line| !line.starts_with("hanzo.replicas.max=") && !line.starts_with("hanzo.metadata.max.bytes="))
         .filter(|line| !line.starts_with("hanzo.memory.bytes=") && !line.starts_with("advertised.listeners="))
         .collect()
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use stream_coordinator::TopicRegex;
 use stream_metadata::{ConfigResourceType, MetadataImage};
+use stream_types::limits::CLIENT_SELECTOR_COMPILED_BYTES_MAX;
 
 use super::Sender;
 
@@ -119,10 +120,11 @@ fn parse_selectors(list: &str) -> Result<Selectors, String> {
         })?;
         expressions.insert(index, expression);
     }
-    let compile = |(index, expression): (usize, &str)| match TopicRegex::new(expression) {
-        Ok(regex) => Ok((index, regex)),
-        Err(rejection) => Err(format!("{} in match: {}", SELECTORS[index], rejection.message)),
-    };
+    let compile =
+        |(index, expression): (usize, &str)| match TopicRegex::within(expression, CLIENT_SELECTOR_COMPILED_BYTES_MAX) {
+            Ok(regex) => Ok((index, regex)),
+            Err(rejection) => Err(format!("{} in match: {}", SELECTORS[index], rejection.message)),
+        };
     expressions.into_iter().map(compile).collect()
 }
 

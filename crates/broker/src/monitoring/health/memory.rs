@@ -1,12 +1,14 @@
-//! Memory that is nearly used up: the container's, and the shares of state that clients can grow.
+//! Memory that is nearly used up: the container's, the metadata's, and the shares of state that clients can grow.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_admin::figure::{count, duration, size};
 use stream_client::Finding;
+use stream_config::Machine;
 use stream_log::Usage;
 use stream_metadata::MetadataImage;
+use stream_metadata::commands::METADATA_BYTES_MAX_KEY;
 use stream_types::{Monotonic, ProblemKind};
 
 use crate::broker::Broker;
@@ -17,8 +19,13 @@ const NEAR_LIMIT_PERCENT: u64 = 85;
 const REPORTED_FOR: Duration = Duration::from_secs(600);
 const TOPICS_NAMED_MAX: usize = 3;
 
-pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
-    container(broker).into_iter().chain(producers(broker)).chain(coordinators(broker)).collect()
+pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
+    container(broker)
+        .into_iter()
+        .chain(metadata(broker, image))
+        .chain(producers(broker))
+        .chain(coordinators(broker))
+        .collect()
 }
 
 fn is_near_limit(bytes: u64, bytes_max: u64) -> bool {
@@ -26,12 +33,16 @@ fn is_near_limit(bytes: u64, bytes_max: u64) -> bool {
 }
 
 fn container(broker: &Broker) -> Option<Finding> {
-    let (node, limit) = (broker.node_id(), broker.config.memory_limit_bytes);
-    let resident = broker.host.resident_bytes().filter(|resident| is_near_limit(*resident, limit))?;
+    let node = broker.node_id();
+    let resident = broker.host.resident_bytes()?;
+    let limit = Machine::read_memory_bytes();
+    if !is_near_limit(resident, limit) {
+        return None;
+    }
 
     let budget = broker.memory.budget();
-    let message = format!(
-        "broker {node} uses {} of the {} of its container or machine, and is killed at that limit: give it more memory. It has {} \
+    let mut message = format!(
+        "broker {node} uses {} of the {} of its container or machine, and is killed or throttled at that limit: give it more memory. It has {} \
          replicas, and uses {} of hanzo.memory.bytes ({})",
         size(resident),
         size(limit),
@@ -39,7 +50,28 @@ fn container(broker: &Broker) -> Option<Finding> {
         size((budget.lent() + budget.cached()) as u64),
         size(budget.bytes_max() as u64),
     );
+    let limit_at_start = broker.config.memory_limit_bytes;
+    if limit < limit_at_start {
+        message +=
+            &format!(". Its defaults are for the {} that it had at its start, until a restart", size(limit_at_start));
+    }
     Some(Finding::new(ProblemKind::MemoryNearLimit, node.to_string(), message))
+}
+
+fn metadata(broker: &Broker, image: &MetadataImage) -> Option<Finding> {
+    let node = broker.node_id();
+    let (bytes, bytes_max) = (image.size_bytes() as u64, broker.config.cluster.metadata_bytes_max);
+    if !is_near_limit(bytes, bytes_max) {
+        return None;
+    }
+
+    let message = format!(
+        "the metadata takes {}, and the limit of broker {node} is {} ({METADATA_BYTES_MAX_KEY}). At the limit, new topics, \
+         configurations, ACLs, quotas and users are refused: delete unused ones, or give the broker more memory",
+        size(bytes),
+        size(bytes_max)
+    );
+    Some(Finding::new(ProblemKind::MetadataLimit, node.to_string(), message))
 }
 
 fn producers(broker: &Broker) -> Option<Finding> {

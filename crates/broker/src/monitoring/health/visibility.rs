@@ -59,7 +59,7 @@ fn is_visible(finding: &Finding, sees: Sees<'_>) -> bool {
     match finding.kind {
         // These name nodes, directories, users and the coordinators' topics, which every cluster has.
         StaleMetadata | InterBrokerConnection | JoiningNode | UpgradePending | UnknownKey | ClockAhead => true,
-        MemoryNearLimit | CoordinatorMemory | StuckCoordinator | TransactionalIdLimit => true,
+        MemoryNearLimit | MetadataLimit | CoordinatorMemory | StuckCoordinator | TransactionalIdLimit => true,
         UnderMinIsr | UnderusedBroker | ReplicaLimit | Mirror => true,
         HungLogDirectory | SlowLogDirectory | DataOnNoVolume | CordonWithoutEffect => true,
         CaptureRejections | CaptureStatic | CaptureTimestamps => true,

@@ -17,9 +17,17 @@ impl TopicRegex {
     /// # Errors
     /// INVALID_REGULAR_EXPRESSION if it is malformed or too complex.
     pub fn new(expression: &str) -> Result<TopicRegex, Rejection> {
+        TopicRegex::within(expression, limits::SUBSCRIPTION_REGEX_COMPILED_BYTES_MAX)
+    }
+
+    /// Compiles an expression to at most `bytes_max`.
+    ///
+    /// # Errors
+    /// INVALID_REGULAR_EXPRESSION if it is malformed or too complex.
+    pub fn within(expression: &str, bytes_max: usize) -> Result<TopicRegex, Rejection> {
         let expression = crate::re2::translate(expression);
         // Compiled alone first: inside the group, `a)(b` would be well-formed.
-        let compiled = compile(&expression).and_then(|_| compile(&format!("^(?:{expression})$")));
+        let compiled = compile(&expression, bytes_max).and_then(|_| compile(&format!("^(?:{expression})$"), bytes_max));
         compiled.map(TopicRegex).map_err(|error| {
             let error = error.to_string();
             let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
@@ -34,10 +42,10 @@ impl TopicRegex {
 }
 
 /// Topic names are ASCII, and ASCII classes compile to much less. Unicode mode is only for expressions that need it.
-fn compile(expression: &str) -> Result<Regex, regex::Error> {
+fn compile(expression: &str, bytes_max: usize) -> Result<Regex, regex::Error> {
     let build = |is_unicode| {
         let mut builder = RegexBuilder::new(expression);
-        builder.unicode(is_unicode).size_limit(limits::SUBSCRIPTION_REGEX_COMPILED_BYTES_MAX).build()
+        builder.unicode(is_unicode).size_limit(bytes_max).build()
     };
     build(false).or_else(|_| build(true))
 }

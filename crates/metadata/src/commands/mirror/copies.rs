@@ -46,7 +46,7 @@ impl Draft<'_> {
         if partition_count > topic.partition_count() {
             let count = i32::try_from(partition_count).unwrap_or(i32::MAX);
             let wanted = NewPartitions { name: topic.name.to_string(), count, assignments: None };
-            let added = self.controller.grow_topic(self.random, &wanted, &mut Allowance::of(self.controller.image()));
+            let added = self.controller.grow_topic(self.random, &wanted, &mut Allowance::of(&self.controller));
             records.extend(added.map_err(|error| error.message)?);
         }
         self.write(records);

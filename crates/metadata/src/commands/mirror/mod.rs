@@ -71,8 +71,11 @@ impl Controller {
         random: &mut dyn RandomSource,
         command: &AlterMirrors,
     ) -> Decision<AlterMirrorsReply> {
-        let mut draft =
-            Draft { controller: self.clone(), records: Vec::new(), refused: Vec::new(), now: now.wall, random };
+        // Only a new mirror is a request for more. A standby must not miss a setting or an ACL of what it already copies.
+        let size_limit = if matches!(command, AlterMirrors::Start(_)) { self.size_limit } else { None };
+        let controller = self.clone().with_size_limit(size_limit);
+
+        let mut draft = Draft { controller, records: Vec::new(), refused: Vec::new(), now: now.wall, random };
         match command {
             AlterMirrors::Start(start) => {
                 if let Err(error) = draft.start(start) {

@@ -211,6 +211,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How much memory requests, responses and caches share; a quarter of the machine or container if not set.")
         .note("The server needs some memory in addition (docs/production.md)."),
+    unset("hanzo.metadata.max.bytes", ConfigType::Long)
+        .from(1)
+        .honoured()
+        .doc("How much memory topics, configurations, ACLs, quotas and users may take; a sixteenth of the machine or container if not set.")
+        .note("The lowest value among the nodes counts (docs/reference/memory.md)."),
     boolean("hanzo.metrics.exporter.names", "false")
         .honoured()
         .doc("Whether `/metrics` also has the names of kafka_exporter and of the JMX exporter, for existing dashboards and alerts."),

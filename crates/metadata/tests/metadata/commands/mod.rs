@@ -11,6 +11,7 @@ mod random;
 mod recovery;
 mod replica_limit;
 mod script;
+mod size_limit;
 
 use std::fs;
 use std::path::Path;

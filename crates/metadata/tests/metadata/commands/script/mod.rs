@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_codec::stored::metadata::FeatureLevelRecord;
+use stream_metadata::commands::SizeLimit;
 use stream_metadata::config_def::{StaticConfig, describe_topic};
 use stream_metadata::{Command, Controller, MetadataImage, decode_entry, encode_entry, features};
 use stream_types::{NodeId, Now};
@@ -44,13 +45,14 @@ pub(crate) struct Cluster {
     replayed: MetadataImage,
     config: BTreeMap<String, String>,
     pub(crate) random: Seeded,
+    pub(crate) size_limit: Option<SizeLimit>,
 }
 
 impl Cluster {
     pub(crate) fn new(seed: u64) -> Self {
         let mut image = MetadataImage::empty(CLUSTER);
         image.replay_all(&features::bootstrap_records()).expect("the feature levels replay");
-        Cluster { replayed: image.clone(), image, config: BTreeMap::new(), random: Seeded(seed) }
+        Cluster { replayed: image.clone(), image, config: BTreeMap::new(), random: Seeded(seed), size_limit: None }
     }
 
     pub(crate) fn config(&self) -> StaticConfig {
@@ -59,7 +61,8 @@ impl Cluster {
 
     /// Decides and replays.
     pub(crate) fn run(&mut self, command: &Command) -> stream_metadata::Decision {
-        let controller = Controller::new(Arc::new(self.image.clone()), Arc::new(self.config()));
+        let controller =
+            Controller::new(Arc::new(self.image.clone()), Arc::new(self.config())).with_size_limit(self.size_limit);
         let decision = controller.handle(Now::default(), &mut self.random, command);
         self.image.replay_all(&decision.records).expect("the controller's own records replay");
         let entry = encode_entry(&decision.records).expect("the controller's own records can be written");
