@@ -7,6 +7,7 @@ use stream_types::ErrorCode;
 
 use super::epoch::JOIN_EPOCH;
 use super::share::command::{ShareChange, ShareCommand};
+use super::streams::StreamsCommand;
 use super::{ClassicGroup, Group, Groups, Member};
 use crate::memory::map_bytes;
 use crate::{CommitOffsets, GroupCommand, Growth, JoinGroup, JoinProtocol};
@@ -64,6 +65,12 @@ impl<Token> Groups<Token> {
                 }
                 _ => return None,
             },
+            // Its members and topology have a limit of their own, but its id counts here.
+            GroupCommand::Streams(StreamsCommand::Heartbeat(heartbeat))
+                if heartbeat.member_epoch == JOIN_EPOCH && !self.groups.contains_key(&heartbeat.group_id) =>
+            {
+                (&heartbeat.group_id, MEMBER_BYTES)
+            }
             _ => return None,
         };
         self.growth(group_id, bytes, ErrorCode::GroupMaxSizeReached)
@@ -85,9 +92,15 @@ impl<Token> Groups<Token> {
         for topic in &commit.topics {
             for partition in &topic.partitions {
                 let metadata_bytes = partition.metadata.as_ref().map_or(0, |metadata| metadata.len());
+
+                // Each open transaction keeps an offset of its own. A running consumer has only one at a time.
+                let is_additional = commit.transaction.is_some()
+                    && self.offsets.is_pending(&commit.group_id, &topic.name, partition.partition);
                 bytes += match self.offsets.get(&commit.group_id, &topic.name, partition.partition) {
-                    Some(stored) => metadata_bytes.saturating_sub(stored.metadata.len().max(OFFSET_BYTES)),
-                    None => OFFSET_BYTES + metadata_bytes,
+                    Some(stored) if !is_additional => {
+                        metadata_bytes.saturating_sub(stored.metadata.len().max(OFFSET_BYTES))
+                    }
+                    _ => OFFSET_BYTES + metadata_bytes,
                 };
             }
         }
@@ -99,7 +112,7 @@ impl<Token> Groups<Token> {
         let bytes = protocol_bytes(&join.protocols);
         match self.classic_group(&join.group_id).and_then(|group| group.members.get(&join.member_id)) {
             Some(member) => bytes.saturating_sub(protocol_bytes(&member.protocols).max(MEMBER_BYTES)),
-            None => 2 * MEMBER_BYTES + bytes + 4 * join.client_id.len(),
+            None => 2 * MEMBER_BYTES + bytes + 4 * join.client_id.len() + join.protocol_type.len(),
         }
     }
 }
@@ -124,7 +137,8 @@ impl<Token> ClassicGroup<Token> {
         let members: usize = self.members.values().map(member_bytes).sum();
         let pending: usize = self.pending_members.iter().map(|id| MEMBER_BYTES / 2 + id.len()).sum();
         let topics = text_bytes(self.subscribed_topics.iter().flatten());
-        size_of::<Self>() + self.id.len() + map_bytes(&self.members) + members + pending + topics
+        let texts = self.id.len() + optional_bytes([&self.protocol_type, &self.protocol_name]);
+        size_of::<Self>() + texts + map_bytes(&self.members) + members + pending + topics
     }
 
     /// A map keeps its last node when it is emptied, which would double the size of a group for as long as it is kept.
@@ -142,7 +156,7 @@ impl<Token> ClassicGroup<Token> {
 }
 
 fn stored_bytes(value: &GroupMetadataValue) -> usize {
-    let mut bytes = 64 + size_of_val(value.members.as_slice());
+    let mut bytes = 64 + value.protocol_type.len() + size_of_val(value.members.as_slice());
     for member in &value.members {
         bytes += member.member_id.len() + member.client_id.len() + member.subscription.len() + member.assignment.len();
     }
@@ -166,4 +180,9 @@ pub(super) fn protocol_bytes(protocols: &[JoinProtocol]) -> usize {
 
 pub(super) fn text_bytes<'a>(texts: impl IntoIterator<Item = &'a Str>) -> usize {
     texts.into_iter().map(|text| 2 * size_of::<Str>() + text.len()).sum()
+}
+
+/// Texts that a client may leave out, or fill with 32 KB each.
+pub(super) fn optional_bytes<'a>(texts: impl IntoIterator<Item = &'a Option<Str>>) -> usize {
+    texts.into_iter().flatten().map(|text| text.len()).sum()
 }

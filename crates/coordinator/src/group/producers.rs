@@ -13,6 +13,9 @@ use crate::{TxnMarker, TxnProducer};
 
 /// How long a producer without an open transaction is remembered. No verification takes nearly as long.
 const IDLE_MAX: Duration = Duration::from_secs(3600);
+/// With this many producers, a shard forgets the idle ones earlier, except for those of its last [`MARKERS_KEPT`] markers.
+const PRODUCERS_MAX: usize = 4096;
+const MARKERS_KEPT: u64 = 2048;
 
 /// What a shard had seen when the verification of a commit began.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,6 +33,8 @@ pub(super) struct Producers {
     load: u64,
     marker_count: u64,
     entries: BTreeMap<ProducerId, Entry>,
+    /// The producers of the markers up to this number may have been forgotten early.
+    forgotten_markers: u64,
 }
 
 #[derive(Debug)]
@@ -45,7 +50,7 @@ struct Entry {
 
 impl Producers {
     pub(super) fn new(load: u64) -> Producers {
-        Producers { load, marker_count: 0, entries: BTreeMap::new() }
+        Producers { load, marker_count: 0, entries: BTreeMap::new(), forgotten_markers: 0 }
     }
 
     pub(super) fn guard(&self, producer: TxnProducer) -> Result<TxnGuard, ErrorCode> {
@@ -55,7 +60,8 @@ impl Producers {
     }
 
     pub(super) fn check_guard(&self, guard: &TxnGuard) -> Result<(), ErrorCode> {
-        if guard.load != self.load {
+        // The marker that has ended this transaction may be among the forgotten ones. The client retries, with a new guard.
+        if guard.load != self.load || guard.marker_count < self.forgotten_markers {
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
         match self.current(guard.producer)?.and_then(|entry| entry.ended) {
@@ -94,6 +100,13 @@ impl Producers {
         entry.is_open = false;
         entry.coordinator_epoch = entry.coordinator_epoch.max(marker.coordinator_epoch);
         entry.ended = entry.ended.max(Some(ended));
+
+        // Only every so many markers, because it visits all producers, and open transactions may keep their number high.
+        if self.marker_count.is_multiple_of(MARKERS_KEPT) && self.entries.len() >= PRODUCERS_MAX {
+            let forgotten = self.marker_count - MARKERS_KEPT;
+            self.entries.retain(|_, entry| entry.is_open || entry.ended.is_some_and(|(_, marker)| marker > forgotten));
+            self.forgotten_markers = forgotten;
+        }
     }
 
     pub(super) fn expire(&mut self, now: Monotonic) {
@@ -114,5 +127,41 @@ impl Producers {
         entry.epoch = entry.epoch.max(producer.epoch);
         entry.idle_since = None;
         entry
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn producer(id: i64) -> TxnProducer {
+        TxnProducer { id: ProducerId(id), epoch: ProducerEpoch(0) }
+    }
+
+    fn marker(id: i64) -> TxnMarker {
+        TxnMarker {
+            producer: producer(id),
+            is_commit: true,
+            coordinator_epoch: 0,
+            bumps_epoch: false,
+            decided_at: None,
+        }
+    }
+
+    #[test]
+    fn markers_of_ever_new_producers_are_forgotten_and_no_guard_misses_one() {
+        let mut producers = Producers::new(1);
+        producers.replay_record(producer(0));
+        let overtaken = producers.guard(producer(1)).unwrap();
+
+        for id in 1..50_000 {
+            let guard = producers.guard(producer(id + 1)).unwrap();
+            producers.replay_marker(&marker(id));
+            assert_eq!(producers.check_guard(&guard), Ok(()), "a recent guard holds");
+            assert!(producers.check_guard(&overtaken).is_err(), "after marker {id}");
+        }
+
+        assert!(producers.entries.len() < 2 * PRODUCERS_MAX);
+        assert_eq!(producers.latest(ProducerId(0)), Some(producer(0)), "an open transaction stays");
     }
 }

@@ -18,7 +18,9 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_types::share::{DeliveryState, ShareKey, StateOperation, StateResult, StoredState, Truncation};
+use stream_types::share::{
+    DeliveryState, ShareKey, StateOperation, StateRange, StateResult, StateWrite, StoredState, Truncation,
+};
 use stream_types::{ErrorCode, Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::standstill::{LastChange, ReplayClock};
@@ -28,6 +30,8 @@ pub use ranges::apply;
 
 /// An entry and its key, in a tree whose nodes are half full (bytes).
 const ENTRY_BYTES: usize = 2 * size_of::<(ShareKey, Entry)>();
+/// A share partition may always have this many ranges, also when the memory is used up.
+const FREE_RANGES: usize = 128;
 
 /// The last loss of records of each of some data partitions.
 pub type Truncations = BTreeMap<(Uuid, PartitionIndex), Truncation>;
@@ -174,19 +178,30 @@ impl<Token: fmt::Debug> Machine for ShareStates<Token> {
         self.states().map(bytes).sum()
     }
 
-    /// Writes are always served, because acknowledgements are what shrinks the state.
     fn growth(&self, command: &StateCommand) -> Option<Growth> {
-        let StateCommand::Operate(key, StateOperation::Initialize { .. }) = command else { return None };
-        let bytes = ENTRY_BYTES + key.group_id.len();
-        (!self.entries.contains_key(key)).then_some(Growth {
-            bytes,
-            is_new_id: true,
-            error: ErrorCode::PolicyViolation,
-        })
+        let StateCommand::Operate(key, operation) = command else { return None };
+        let (bytes, is_new_id) = match (operation, self.entries.get(key)) {
+            (StateOperation::Initialize { .. }, None) => (ENTRY_BYTES + key.group_id.len(), true),
+            (StateOperation::Write(write), Some(entry)) => (added_bytes(&entry.state, write), false),
+            _ => return None,
+        };
+        (bytes > 0).then_some(Growth { bytes, is_new_id, error: ErrorCode::PolicyViolation })
     }
 
     /// That list only prompts leaders to read.
     fn can_reply_before_commit(reply: &StateReply) -> bool {
         matches!(reply, StateReply::Archiving(_))
     }
+}
+
+/// What a write adds beyond [`FREE_RANGES`]. Every other write is served, because acknowledgements are what shrinks the state.
+fn added_bytes(before: &StoredState, write: &StateWrite) -> usize {
+    // A written range can split a stored one in two.
+    if before.ranges.len() + 2 * write.ranges.len() <= FREE_RANGES {
+        return 0;
+    }
+
+    let mut after = before.clone();
+    apply(&mut after, write.start_offset, &write.ranges);
+    after.ranges.len().saturating_sub(before.ranges.len().max(FREE_RANGES)) * size_of::<StateRange>()
 }

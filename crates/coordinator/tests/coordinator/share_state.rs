@@ -84,6 +84,39 @@ fn reset(state_epoch: i32) -> StateOperation {
     StateOperation::Initialize { state_epoch, start_offset: Offset::ZERO, is_reset: true }
 }
 
+#[test]
+fn only_a_write_that_adds_many_ranges_can_be_refused_for_memory() {
+    let mut shard = Shard::new();
+    let write = |offsets: Vec<(i64, i64)>| {
+        let range = |(first, last)| StateRange {
+            first: Offset(first),
+            last: Offset(last),
+            state: Acknowledged,
+            delivery_count: 1,
+        };
+        let ranges = offsets.into_iter().map(range).collect();
+        StateOperation::Write(StateWrite {
+            state_epoch: 1,
+            leader_epoch: LeaderEpoch(0),
+            start_offset: Offset::NONE,
+            ranges,
+        })
+    };
+    let with_gaps = |count: i64| write((1..=count).map(|number| (2 * number, 2 * number)).collect());
+    let grows = |shard: &Shard, operation| {
+        let key = ShareKey { group_id: "busy".to_owned(), topic_id: Uuid([1; 16]), partition: PartitionIndex(0) };
+        shard.machine.growth(&StateCommand::Operate(key, operation)).is_some()
+    };
+
+    assert!(!grows(&shard, with_gaps(128)));
+    assert!(grows(&shard, with_gaps(500)));
+
+    assert_eq!(shard.operate("busy", with_gaps(500)), Ok(None));
+    assert!(!grows(&shard, with_gaps(500)), "a retry adds nothing");
+    assert!(!grows(&shard, write(vec![(3, 3)])), "it joins two ranges");
+    assert!(grows(&shard, with_gaps(501)));
+}
+
 fn rank(state: DeliveryState, count: i16) -> (u8, i16) {
     if state.is_finished() { (2, 0) } else { (u8::from(state == Archiving), count) }
 }

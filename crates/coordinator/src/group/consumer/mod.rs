@@ -43,7 +43,7 @@ use super::classic::ProtocolCounts;
 use crate::JoinProtocol;
 use crate::assignor::{Partitions, TopicPartition};
 use crate::group::epoch::{INITIAL_EPOCH, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
-use crate::group::memory::{MEMBER_BYTES, protocol_bytes, text_bytes};
+use crate::group::memory::{MEMBER_BYTES, optional_bytes, protocol_bytes, text_bytes};
 use crate::memory::map_bytes;
 use metadata::ClusterMetadata;
 use transition::Transition;
@@ -195,7 +195,8 @@ impl ConsumerGroup {
         for (id, member) in members {
             let protocols = member.classic.as_ref().map_or(0, |classic| protocol_bytes(&classic.protocols));
             let texts = 4 * id.len() + member.client_id.len() + text_bytes(member.topics.iter());
-            bytes += 2 * MEMBER_BYTES + texts + protocols;
+            let optional = optional_bytes([&member.instance_id, &member.rack_id, &member.regex, &member.assignor]);
+            bytes += 2 * MEMBER_BYTES + texts + optional + protocols;
         }
 
         // A partition is in a target, in an assignment and in the index.

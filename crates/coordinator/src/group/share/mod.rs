@@ -28,7 +28,7 @@ use stream_types::{Now, Uuid, WallMillis};
 
 use super::{Group, Groups};
 use crate::group::epoch::INITIAL_EPOCH;
-use crate::group::memory::{MEMBER_BYTES, text_bytes};
+use crate::group::memory::{MEMBER_BYTES, optional_bytes, text_bytes};
 use crate::group::namespace::only_classic_groups;
 use crate::{GroupReply, Rejection, Step};
 use command::{ShareCommand, ShareReply, ShareSettings};
@@ -132,6 +132,7 @@ impl<Token> ShareGroup<Token> {
         let mut bytes = size_of::<Self>() + MAPS_BYTES + self.id.len();
         for (id, member) in &self.durable.members {
             bytes += 2 * MEMBER_BYTES + 4 * id.len() + text_bytes(&member.subscribed_topic_names);
+            bytes += member.client_id.len() + optional_bytes([&member.rack_id]);
         }
         for topic in self.durable.topics.values() {
             bytes +=
