@@ -168,7 +168,7 @@ def test_a_group_id_for_each_process(limited):
     check_peak(limited, "with the groups loaded")
 
 
-def test_the_status_warns_near_the_limit(container, limited):
+def test_the_status_warns_near_the_limit_of_a_resized_container(container, limited):
     """A budget above the container's limit lets unfinished requests get there."""
 
     def kinds() -> list[str]:
@@ -177,11 +177,14 @@ def test_the_status_warns_near_the_limit(container, limited):
     limited.settings["hanzo.memory.bytes"] = str(4 * LIMIT_MIB * MIB)
     limited.restart()
     assert gauge(limited, "hanzo_container_memory_limit_bytes") == LIMIT_MIB * MIB
-    assert "memory-near-limit" not in kinds()
 
-    # The broker has read its limit. A real kill would only end the test.
     container.set(4 * LIMIT_MIB * MIB)
+    assert gauge(limited, "hanzo_container_memory_limit_bytes") == 4 * LIMIT_MIB * MIB
     with many_connections(limited.bootstrap, LIMIT_MIB // 32) as connections:
         for connection in connections:
             connection.send_raw(produce_request("events", bytes(32 * MIB))[:-1])
+        wait_for(lambda: limited.resident_bytes() > LIMIT_MIB * MIB, 60, "the requests have arrived")
+        assert "memory-near-limit" not in kinds(), "the limit at the start no longer counts"
+
+        container.set(int(limited.resident_bytes() / 0.88))
         wait_for(lambda: "memory-near-limit" in kinds(), 60, "the warning")
