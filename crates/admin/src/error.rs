@@ -40,6 +40,8 @@ pub enum AdminError {
     },
     /// The cluster differs from what is declared, which was said already: exit status 5.
     Differs,
+    /// The result may lack records of the requested range, which was said already: exit status 6.
+    Partial,
 }
 
 impl AdminError {
@@ -61,7 +63,7 @@ impl AdminError {
 
     /// Whether there is nothing more to say.
     pub fn is_silent(&self) -> bool {
-        matches!(self, AdminError::Differs)
+        matches!(self, AdminError::Differs | AdminError::Partial)
     }
 
     /// Whether the reader of standard output has gone, which is no error.
@@ -85,6 +87,7 @@ impl AdminError {
             AdminError::Registry { error, .. } => registry_status(error),
             AdminError::Cluster { .. } | AdminError::Local { .. } => 1,
             AdminError::Differs => 5,
+            AdminError::Partial => 6,
         }
     }
 
@@ -125,6 +128,7 @@ impl fmt::Display for AdminError {
         match self {
             AdminError::Usage(message) => f.write_str(&one_line(message)),
             AdminError::Differs => f.write_str("there are changes"),
+            AdminError::Partial => f.write_str("the result is partial"),
             AdminError::Local { tried, reason, .. } => write!(f, "{}: {}", escaped(tried), one_line(reason)),
             AdminError::Registry { tried, error } => {
                 write!(f, "{}: {}", escaped(tried), one_line(&error.to_string()))?;

@@ -69,6 +69,12 @@ pub fn parse_moment(text: &str, now: i64) -> Result<i64, String> {
     ))
 }
 
+/// Whether [`parse_moment`] reads this as a date without a time of day.
+pub fn is_date(text: &str) -> bool {
+    let text = text.trim();
+    (text.len() == 8 && compact_date(text).is_some()) || (!text.contains(['T', 't', ' ']) && rfc_3339(text).is_some())
+}
+
 /// Reads a number as a time since 1970, in milliseconds or in seconds, which is what `date +%s` prints.
 ///
 /// The two cannot be mixed up: seconds from 1973 to 5138 would be milliseconds before 1973-03-03, when nobody wrote records.

@@ -11,6 +11,7 @@ mod reason;
 mod replay;
 mod send;
 mod unattended;
+mod unreplayed;
 mod untrusted;
 mod writers;
 
@@ -22,3 +23,4 @@ pub use progress::REPLAY_GROUP;
 pub use read::{DEFAULT_TOPIC, Range, Reader, Selection, Terminal};
 pub use replay::{Outcome, Replay, ReplayOptions};
 pub use unattended::{Counted, LettersToReplay, Replayed, count_letters, replay_letters};
+pub use unreplayed::{SourceRange, Unreplayed};

@@ -60,7 +60,7 @@ impl From<CliError> for ToolError {
             error if error.is_closed_pipe() => ToolError::Done(0),
             CliError::Usage(message) => ToolError::Usage(message),
             CliError::Cluster { error, .. } => ToolError::Cluster(error),
-            error @ (CliError::Local { .. } | CliError::Differs | CliError::Registry { .. }) => {
+            error @ (CliError::Local { .. } | CliError::Differs | CliError::Partial | CliError::Registry { .. }) => {
                 ToolError::Failed(error.to_string())
             }
         }

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::FieldPath;
 use crate::exact_json::ExactJson;
+use crate::surrogates::replace_lone;
 
 /// A value as JSON. With Avro decimals it has two forms, so that a filter can compare them with a number or with their base64.
 #[derive(Debug)]
@@ -27,6 +28,32 @@ impl RecordJson {
         let json = self.form(shows_decimals);
         let fields = self.select(path, shows_decimals).into_iter();
         fields.map(move |field| field.as_str().map_or_else(|| json.print(field), str::to_owned))
+    }
+
+    /// Makes [`RecordJson::exact_texts`] of these paths keep every digit. `text` is what the value was parsed from.
+    ///
+    /// The parser has rounded fractions and very large integers, so only those are worth reading again.
+    pub fn keep_digits(&mut self, text: &[u8], paths: &[FieldPath]) {
+        let may_be_rounded = |field: &Value| field.is_f64() || field.is_array() || field.is_object();
+        if self.with_decimals.is_none()
+            && paths.iter().any(|path| self.select(path, false).into_iter().any(may_be_rounded))
+        {
+            let repaired = replace_lone(text);
+            let text = str::from_utf8(repaired.as_deref().unwrap_or(text));
+            self.with_decimals = text.ok().and_then(|text| ExactJson::parse(text).ok());
+        }
+    }
+
+    /// [`RecordJson::texts`] with decimals as numbers. It is empty if the path has only nulls.
+    #[must_use]
+    pub fn exact_texts(&self, path: &FieldPath) -> Vec<String> {
+        let fields = self.select(path, true);
+        if fields.iter().all(|field| field.is_null()) {
+            return Vec::new();
+        }
+
+        let json = self.form(true);
+        fields.into_iter().map(|field| field.as_str().map_or_else(|| json.print(field), str::to_owned)).collect()
     }
 
     /// The fields at a path, within one form. A selector chooses the same fields in both.

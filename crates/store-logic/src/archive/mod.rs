@@ -8,6 +8,7 @@
 
 mod name;
 mod object;
+mod records;
 mod schedule;
 mod upload;
 
@@ -16,6 +17,7 @@ use stream_types::Offset;
 
 pub use name::ArchivedPartition;
 pub use object::{Contents, LineFormat, ObjectLimits, read_lines};
+pub use records::read_batch;
 pub use schedule::{Backlog, Schedule};
 pub use upload::{Batches, Step, Upload, Uploaded};
 

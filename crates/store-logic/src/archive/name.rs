@@ -1,7 +1,7 @@
 //! Object names: `{topic}/date=YYYY-MM-DD/{topic id}-{partition}-{first offset, 20 digits}.jsonl.gz`.
 
 use stream_types::{Offset, PartitionIndex, Uuid};
-use time::OffsetDateTime;
+use time::{Date, Month, OffsetDateTime};
 
 const SUFFIX: &str = ".jsonl.gz";
 const TOPIC_ID_CHARACTERS: usize = 22;
@@ -55,6 +55,17 @@ pub(super) fn timestamp_text(timestamp_ms: i64) -> Option<String> {
     let time = utc(timestamp_ms)?;
     let (hour, minute, second) = time.to_hms();
     Some(format!("{}T{hour:02}:{minute:02}:{second:02}.{:03}Z", date(time), timestamp_ms % 1000))
+}
+
+/// The inverse of [`timestamp_text`].
+pub(super) fn parse_timestamp(text: &str) -> Option<i64> {
+    let two_digits = |at: usize| text.get(at..at + 2)?.parse::<u8>().ok();
+    let year = text.get(..4)?.parse().ok()?;
+    let millisecond: u16 = text.get(20..)?.strip_suffix('Z')?.parse().ok()?;
+
+    let date = Date::from_calendar_date(year, Month::try_from(two_digits(5)?).ok()?, two_digits(8)?).ok()?;
+    let time = date.with_hms(two_digits(11)?, two_digits(14)?, two_digits(17)?).ok()?;
+    Some(time.assume_utc().unix_timestamp() * 1000 + i64::from(millisecond))
 }
 
 fn date(time: OffsetDateTime) -> String {

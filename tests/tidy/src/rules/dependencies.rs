@@ -21,7 +21,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("catalog", &["types", "metadata", "schema"]),
     ("client", &["types", "codec", "wire", "security"]),
     ("rpc", &["types", "wire", "metadata", "client"]),
-    ("admin", &["types", "codec", "client", "catalog"]),
+    ("admin", &["types", "codec", "client", "catalog", "schema"]),
     ("http", &["types", "schema"]),
     ("console", &["types", "admin", "schema", "http"]),
     ("cli", &["types", "codec", "wire", "client", "admin", "catalog", "schema", "security", "log", "mirror"]),

@@ -1,0 +1,93 @@
+//! Counts the records that a topic has acknowledged, but that are dead letters instead of being in its log.
+
+use stream_client::{Client, ConfigEntry};
+
+use super::count::letters;
+use super::letter::Letter;
+use super::progress::{Progress, REPLAY_GROUP};
+use super::read::{Reader, Selection};
+use crate::error::{AdminError, Tried};
+use crate::selection::TimeRange;
+use crate::text::quoted;
+use crate::time::format_moment;
+
+/// A letter is written when its record arrives. It is looked for this long before the record's timestamp, because the
+/// producer's clock may be ahead (milliseconds).
+const CLOCK_LEAD_MS_MAX: i64 = 86_400_000;
+
+/// The records whose dead letters are counted.
+#[derive(Clone, Copy, Debug)]
+pub struct SourceRange<'a> {
+    pub topic: &'a str,
+    /// The topic's configuration. Without one, it has the default dead-letter topic.
+    pub configs: &'a [ConfigEntry],
+    /// Empty for all.
+    pub partitions: &'a [i32],
+    pub times: TimeRange,
+}
+
+/// The dead letters of a range that no replay has sent.
+#[derive(Debug)]
+pub struct Unreplayed {
+    /// None if they cannot be read.
+    pub count: Option<u64>,
+    /// A sentence without a final period, unless the count is zero.
+    pub note: Option<String>,
+}
+
+impl Unreplayed {
+    /// Never fails: a user who may not read dead letters still gets the figures of the topic.
+    pub async fn of(client: &Client, source: SourceRange<'_>) -> Unreplayed {
+        let counted = Box::pin(count(client, source)).await;
+        let note = match &counted {
+            Ok(0) => None,
+            Ok(count) => Some(format!(
+                "{} of this range, acknowledged and not replayed, so not included; see hanzo-stream dead-letters list \
+                 --topic={}",
+                letters(*count),
+                quoted(source.topic)
+            )),
+            Err(error) => Some(format!("dead letters were not counted: {error}")),
+        };
+        Unreplayed { count: counted.ok(), note }
+    }
+}
+
+impl SourceRange<'_> {
+    fn has(&self, letter: &Letter) -> bool {
+        // What a consumer or a share group has given up on is in the topic.
+        let was_diverted = !letter.is_from_consumer && letter.group.is_none();
+        let is_in_partitions =
+            self.partitions.is_empty() || letter.topic_partition.is_none_or(|index| self.partitions.contains(&index));
+        was_diverted && is_in_partitions && self.times.contains(letter.record_timestamp.unwrap_or(letter.timestamp))
+    }
+}
+
+async fn count(client: &Client, source: SourceRange<'_>) -> Result<u64, AdminError> {
+    let config = source.configs.iter().find(|config| config.name == "hanzo.dead.letter.topic");
+    let since = source.times.since.filter(|since| *since > CLOCK_LEAD_MS_MAX);
+    let selection = Selection {
+        topics: vec![source.topic.to_owned()],
+        of_source: config.and_then(|config| config.value.as_ref()).map(|name| name.replace("{topic}", source.topic)),
+        since: since.map(|since| format_moment(since - CLOCK_LEAD_MS_MAX)),
+        ..Selection::default()
+    };
+    let Some(range) = selection.range(client).await? else { return Ok(0) };
+
+    let mut reader = Reader::new(client, &selection, &range, indicatif::ProgressBar::hidden()).await?;
+    let mut progress = None;
+    let mut count = 0;
+    while let Some(mut found) = reader.next().await? {
+        found.retain(|letter| source.has(letter));
+
+        // The replay group needs a permission of its own, so it is read only if there is a letter.
+        if progress.is_none() && !found.is_empty() {
+            let read = Progress::read(client, REPLAY_GROUP, selection.topic()).await;
+            progress = Some(read.tried(|| format!("reading the offsets of group '{REPLAY_GROUP}'"))?);
+        }
+        if let Some(progress) = &progress {
+            count += found.iter().filter(|letter| !progress.was_sent(letter)).count() as u64;
+        }
+    }
+    Ok(count)
+}
