@@ -122,8 +122,9 @@ def test_values_that_a_filter_cannot_read_are_reported(deployment, topic_name):
     broker = deployment.non_owner(topic)
     last = pages(deployment, broker, topic, where="n=1")[-1]
     assert (last["found"], last["skipped"]) == (1, 1) and "partition 0 offset 0" in last["notes"][0], last
-    assert refusal(deployment, broker, topic, where="n=1")[0] == 422
-    assert values(download(deployment, broker, topic, where="n=1", partial="true")) == ['{"n": 1}']
+    with download(deployment, broker, topic, where="n=1") as response:
+        lines = [json.loads(line) for line in response.read().splitlines()]
+    assert [(line["value"], "problem" in line) for line in lines] == [('{"n": 1}', False), ("\0\0\0\x7f\x7f\x02", True)]
 
 
 def test_the_table_shows_columns_labels_and_highlighted_json(deployment, topic_name):

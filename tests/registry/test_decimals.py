@@ -189,5 +189,5 @@ def test_pages_show_numbers_and_exports_keep_base64(node, topic_name):
     [found] = console.api().get(f"/topics/{topic}{search}")["records"]
     assert (found["value"]["text"], found["fields"]) == ('{"amount":"c58="}', ["c58="])
     assert json.loads(page(f"{search}&file=jsonl"))["value"] == '{"amount":"c58="}'
-    assert page(f"{search}&file=csv").endswith(',"c58="\r\n')
-    assert page(f"{search}&file=csv&decimals=true").endswith(",295.99\r\n")
+    assert page(f"{search}&file=csv&decimals=false").endswith(',"c58="\r\n')
+    assert page(f"{search}&file=csv").endswith(",295.99\r\n")

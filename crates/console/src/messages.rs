@@ -36,10 +36,12 @@ pub(super) const PARAMETERS: &[(&str, &str, &str)] = &[
     ("order", "string", "`newest` (the default) or `oldest` first."),
     ("from", "integer", "The offset to start at: the newest, or with `order=oldest` the oldest."),
     ("since", "string", "The earliest time: 2026-01-31T09:00:00Z, milliseconds since 1970, or 2h for two hours ago."),
-    ("until", "string", "The latest time, in the same formats."),
+    ("before", "string", "The first time that is left out, in the same formats."),
+    ("until", "string", "The latest time that is included. A date without a time is refused."),
+    ("scan_to_end", "boolean", "Read past the end of the time range, to find late records. A download always does."),
     ("key", "string", "The whole key."),
     ("header", "string", "A header's name, or `name=value`."),
-    ("text", "string", "Text that the value contains."),
+    ("text", "string", "Text that the value contains, also where JSON has escaped it."),
     (
         "where",
         "string",
@@ -59,9 +61,9 @@ pub(super) const PARAMETERS: &[(&str, &str, &str)] = &[
         "string",
         "`json` indents values, `text` and `hex` show their bytes. By default they are decoded by schema.",
     ),
-    ("decimals", "boolean", "Return Avro decimals as exact numbers instead of base64."),
+    ("decimals", "boolean", "Return Avro decimals as exact numbers instead of base64. The default for CSV."),
     ("file", "string", "`jsonl` or `csv`: download all matching records."),
-    ("partial", "boolean", "Download even if partitions are unavailable, or the filter cannot read some values."),
+    ("partial", "boolean", "Download even if partitions are unavailable."),
 ];
 
 /// The values of the parameter `as`, and their labels.
@@ -123,11 +125,13 @@ fn page(
     let title = format!("{topic} messages");
     let may_produce = actions.may(Action::Produce(topic));
     let with_uncommitted = address.with(&[("uncommitted", "true"), ("cursor", ""), ("after", ""), ("part", "")]);
+    let to_end = address.with(&[("scan_to_end", "true"), ("cursor", ""), ("after", ""), ("part", "")]);
     let results = html! {
         div #open-transactions { (transactions::note(found, &with_uncommitted)) }
         div.notes {
             (banner(&found.missing))
             @for note in &found.notes { p.warning role="status" { (inert(note)) } }
+            @if found.stopped_at_time { p { a #scan-to-end href=(to_end) { "Search to the end of the log" } } }
         }
         (table::table(address, query, found, may_produce))
         (progress::progress(address, query, found))
@@ -186,11 +190,12 @@ fn views(address: &Address, is_one: bool) -> Html {
 }
 
 fn downloads(address: &Address, found: &Messages) -> Html {
-    let partial = if found.is_partial() { "true" } else { "" };
+    let is_partial = !found.missing.is_empty();
+    let partial = if is_partial { "true" } else { "" };
     let link = |file| address.with(&[("file", file), ("limit", ""), ("cursor", ""), ("partial", partial)]);
     html! {
-        nav.views aria-label="Download all matching records" {
-            span.note { "Download" @if found.is_partial() { " (partial)" } }
+        nav #downloads.views aria-label="Download all matching records" {
+            span.note { "Download" @if is_partial { " (partial)" } }
             a href=(link("jsonl")) { "JSON lines" }
             a href=(link("csv")) { "CSV" }
         }
@@ -199,7 +204,8 @@ fn downloads(address: &Address, found: &Messages) -> Html {
 
 /// Needs the script, and a page that begins at the end of the log.
 fn follow(query: &MessageQuery) -> Html {
-    let is_at_end = query.from.is_none() && query.cursor.is_none() && query.search.until.is_empty();
+    let has_last_time = !query.search.until.is_empty() || !query.search.before.is_empty();
+    let is_at_end = query.from.is_none() && query.cursor.is_none() && !has_last_time;
     html! {
         @if is_at_end && query.order == Order::NewestFirst {
             div.follow {

@@ -39,6 +39,8 @@ pub struct MessageQuery {
     pub file: Option<FileFormat>,
     /// Whether a download may lack what cannot be read.
     pub allows_partial: bool,
+    /// Whether a page reads on past the end of its time range, to find late records. A download always does.
+    pub scans_to_end: bool,
 }
 
 /// By offset within a partition, and by timestamp between partitions.
@@ -58,6 +60,8 @@ pub struct SearchFilter {
     pub since: String,
     /// The latest time.
     pub until: String,
+    /// The first time that is left out.
+    pub before: String,
     /// The whole key.
     pub key: String,
     /// A header's name, or `name=value`.
@@ -126,7 +130,10 @@ pub struct Messages {
     pub open_transactions: Vec<BlockedPartition>,
     /// Values that `where` could not be applied to, including those before the cursor.
     pub skipped: u64,
-    /// Why values were skipped.
+    /// Whether reading stopped where the timestamps had passed the range, so that late records may be missing. With
+    /// `scan_to_end` it reads on.
+    pub stopped_at_time: bool,
+    /// Why records may be missing.
     pub notes: Vec<String>,
     /// A likely reason why `where` matched nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -155,7 +162,7 @@ pub struct Messages {
 impl Messages {
     /// Whether matching records may be missing.
     pub(super) fn is_partial(&self) -> bool {
-        !self.missing.is_empty() || self.skipped > 0
+        !self.missing.is_empty() || self.skipped > 0 || self.stopped_at_time
     }
 }
 

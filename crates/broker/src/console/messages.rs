@@ -71,14 +71,15 @@ pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Me
             partitions.push(index);
         }
     }
-    let mut lanes = bounds::lanes(&mut source, &partitions, query, filter.times, image.is_tiered(name), &mut result);
+    let times = filter.criteria.times;
+    let mut lanes = bounds::lanes(&mut source, &partitions, query, times, image.is_tiered(name), &mut result);
     let mut selector = Selector { topic: name, query, filter, decoder };
     let offsets: i64 = lanes.iter().map(Lane::left).sum();
     let selected = scan::run(&mut lanes, &mut source, &mut selector);
     add_records(&mut result, selected, query, &before);
     add_gaps(&mut result, source.into_failures(), &selector.filter, &lanes, query);
     add_progress(&mut result, &lanes, offsets, &before);
-    if query.file.is_none() && (before.is_cut_at_time || lanes.iter().any(|lane| lane.is_cut_at_time)) {
+    if before.is_cut_at_time || lanes.iter().any(|lane| lane.is_cut_at_time) {
         note_cut_at_time(&mut result);
     }
     if !too_many.is_empty() {
@@ -86,7 +87,7 @@ pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Me
         result.missing.push(Missing::partitions(name, &too_many, &reason));
         result.missing_partitions.extend(too_many);
     }
-    result.hint = selector.filter.hint().filter(|_| result.found == 0);
+    result.hint = selector.filter.criteria.hint().filter(|_| result.found == 0);
     Some(result)
 }
 
@@ -140,7 +141,8 @@ fn add_gaps(
 
 fn note_cut_at_time(result: &mut Messages) {
     let note = "This search may have missed records that were produced more than a minute after their timestamp. \
-                Leave Until empty to find those too.";
+                A download has them, and so does a search to the end of the log (scan_to_end=true).";
+    result.stopped_at_time = true;
     result.notes.push(note.to_owned());
     if let Some(cursor) = &mut result.cursor {
         cursor.is_cut_at_time = true;

@@ -71,7 +71,11 @@ function withZone(text) {
   return `${date}T${time}${minutes < 0 ? "-" : "+"}${two(Math.abs(minutes) / 60)}:${two(Math.abs(minutes) % 60)}`;
 }
 document.addEventListener("formdata", ({ target, formData }) => {
-  for (const { name } of target.querySelectorAll("[data-zone]")) if (formData.get(name)) formData.set(name, withZone(formData.get(name)));
+  for (const { name, value } of target.querySelectorAll("[data-zone]")) {
+    // The broker refuses a date alone as an inclusive end, so it must not become a time here.
+    const isAmbiguous = name === "until" && !value.includes(":");
+    if (formData.get(name) && !isAmbiguous) formData.set(name, withZone(formData.get(name)));
+  }
 });
 
 let asking = null;

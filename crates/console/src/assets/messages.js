@@ -59,6 +59,23 @@
   let [after, arrived, isAsking] = [progress()?.dataset.after, 0, false];
   const isFollowing = () => follow?.getAttribute("aria-pressed") === "true";
 
+  let hasDropped = false;
+
+  // A row that stays where records are missing from the list. `address` continues with them.
+  function gap(text, address) {
+    const row = document.createElement("tr");
+    row.className = "gap";
+    const cell = row.insertCell();
+    cell.colSpan = found.querySelectorAll("thead th").length;
+    cell.textContent = `${text} `;
+    if (address) {
+      const url = new URL(address, location);
+      for (const name of ["part", "follow"]) url.searchParams.delete(name);
+      cell.append(Object.assign(document.createElement("a"), { href: url, textContent: "Show them" }));
+    }
+    return row;
+  }
+
   async function arrive() {
     if (!isFollowing() || document.hidden || isAsking) return;
     isAsking = true;
@@ -69,15 +86,22 @@
       if (!isFollowing()) return;
       const list = found.querySelector(".records");
       const more = records(piece);
+      const dropped = piece.querySelector("#go-on");
+      if (dropped) {
+        hasDropped = true;
+        list.prepend(gap("Records arrived too fast, and some are not shown here.", dropped.getAttribute("href")));
+      }
       list.prepend(...more);
-      if (!search) [...list.children].slice(RECORDS_MAX).forEach((record) => record.remove());
+      if (!search && list.childElementCount > RECORDS_MAX) {
+        [...list.children].slice(RECORDS_MAX - 1).forEach((row) => row.remove());
+        list.append(gap(`This page keeps ${RECORDS_MAX} rows, and has dropped older records here.`));
+      }
       after = piece.querySelector("#progress").dataset.after;
       if (piece.querySelector(".notes").childElementCount) found.querySelector(".notes").replaceWith(piece.querySelector(".notes"));
       document.getElementById("open-transactions").replaceWith(piece.querySelector("#open-transactions"));
       arrived += more.length;
       if (more.length) document.querySelector("main > .empty")?.remove();
-      const isTooMuch = piece.querySelector("#go-on");
-      followed.textContent = `${arrived} new${isTooMuch ? "; more arrive than can be shown" : ""}`;
+      followed.textContent = `${arrived} new${hasDropped ? "; more arrived than could be shown" : ""}`;
     } catch (error) {
       followed.textContent = error.message;
     } finally {
@@ -134,9 +158,24 @@
     }
   });
 
-  document.querySelector("form.search")?.addEventListener("formdata", ({ formData }) => {
+  const form = document.querySelector("form.search");
+  form?.addEventListener("formdata", ({ formData }) => {
     for (const [name, value] of [...formData]) if (value === "") formData.delete(name);
   });
+
+  // A download selects what the form says, even before it was submitted. Rows limits only a page.
+  function updateDownloads() {
+    const typed = [...new FormData(form)].filter(([name]) => name !== "limit");
+    for (const link of document.querySelectorAll("#downloads a")) {
+      const url = new URL(link.href);
+      for (const { name } of form.elements) url.searchParams.delete(name);
+      for (const [name, value] of typed) url.searchParams.append(name, value);
+      link.href = url;
+    }
+  }
+  form?.addEventListener("input", updateDownloads);
+  // The browser can restore what was typed, without an event.
+  document.getElementById("downloads")?.addEventListener("click", updateDownloads);
 
   if (found) {
     const zone = document.getElementById("zone");

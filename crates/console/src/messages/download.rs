@@ -42,7 +42,7 @@ const OPEN_TRANSACTIONS_HEADER: &str = "hanzo-open-transactions";
 
 /// The download that begins with the piece `first`.
 pub(super) fn respond(asked: &Asked, query: MessageQuery, format: FileFormat, first: Messages) -> Response {
-    if first.is_partial() && !query.allows_partial {
+    if !first.missing.is_empty() && !query.allows_partial {
         return refuse_partial(asked, &first);
     }
     let Ok(permit) = Arc::clone(&asked.site.files).try_acquire_owned() else {
@@ -82,8 +82,7 @@ pub(super) fn respond(asked: &Asked, query: MessageQuery, format: FileFormat, fi
 }
 
 fn refuse_partial(asked: &Asked, first: &Messages) -> Response {
-    let is_unavailable = !first.missing.is_empty();
-    let status = if is_unavailable { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::UNPROCESSABLE_ENTITY };
+    let status = StatusCode::SERVICE_UNAVAILABLE;
     let why = format!("The download would be incomplete. {}", gaps(first));
     if asked.is_json() {
         return json_answer(status, &json!({"error": format!("{why} Add partial=true to download the rest.")}));
@@ -146,8 +145,7 @@ impl Download {
             if sender.send_data(Bytes::from(std::mem::take(&mut piece.file))).await.is_err() {
                 return Ok(());
             }
-            let is_skipping = piece.skipped > 0 && !self.query.allows_partial && outcome.is_ok();
-            if piece.missing_partitions.len() > missing || is_skipping {
+            if piece.missing_partitions.len() > missing {
                 (missing, outcome) = (piece.missing_partitions.len(), Err(gaps(&piece)));
             }
             let Some(cursor) = piece.cursor.filter(|cursor| cursor.found < self.limit) else { return outcome };

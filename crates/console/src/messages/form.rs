@@ -31,7 +31,8 @@ pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) ->
                 (text(found, "key", "Key", &search.key, "whole key"))
                 (text(found, "header", "Header", &search.header, "name or name=value"))
                 (text(found, "since", "Since", &search.since, "15m, 2026-03-01"))
-                (text(found, "until", "Until", &search.until, "2h, 2026-03-01"))
+                (text(found, "before", "Before", &search.before, "2h, 2026-03-02"))
+                @if !search.until.is_empty() { (text(found, "until", "Until", &search.until, "")) }
                 (text(found, "columns", "Columns", address.text("columns").unwrap_or_default(), "data.model, team_id"))
                 (partition(address, query, found))
                 (text(found, "from", "From offset", address.text("from").unwrap_or_default(), "any"))
@@ -49,7 +50,7 @@ pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) ->
                     @if is_asked { a href=(clean) { "Clear" } }
                 }
             }
-            @for fault in found.faults.iter().filter(|fault| matches!(fault.field, "cursor" | "after" | "file" | "partial")) {
+            @for fault in found.faults.iter().filter(|fault| matches!(fault.field, "cursor" | "after" | "file" | "partial" | "scan_to_end")) {
                 p.fault role="alert" { (inert(&fault.reason)) }
             }
         }
@@ -76,7 +77,7 @@ fn partition(address: &Address, query: &MessageQuery, found: &Messages) -> Html 
 fn text(found: &Messages, name: &'static str, label: &str, value: &str, example: &str) -> Html {
     let is_wrong = found.faults.iter().any(|fault| fault.field == name);
     let keyboard = matches!(name, "partition" | "from").then_some("numeric");
-    let is_time = matches!(name, "since" | "until").then_some("");
+    let is_time = matches!(name, "since" | "before" | "until").then_some("");
     let input = html! {
         input type="text" data-zone=[is_time] inputmode=[keyboard] name=(name) value=(value) placeholder=(example) aria-invalid=[is_wrong.then_some("true")] aria-describedby=(format!("fault-{name}")) autocomplete="off" autocapitalize="off" spellcheck="false";
     };

@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use stream_schema::FieldPath;
 
+use super::Cursor;
 use super::download::PIECE_RECORDS_MAX;
 use crate::address::Address;
 use crate::record::{Fault, FileFormat, MessageQuery, Order, Rendering, SearchFilter, View};
@@ -28,6 +29,11 @@ pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
     let order = parsed(address, "order", "the orders are newest and oldest", &mut faults).unwrap_or_default();
     let allows_partial = parsed(address, "partial", "write true or false", &mut faults).unwrap_or(false);
     let reads_uncommitted = parsed(address, "uncommitted", "write true or false", &mut faults).unwrap_or(false);
+    let scans_to_end = parsed(address, "scan_to_end", "write true or false", &mut faults).unwrap_or(false);
+    if file.is_some() && cursor.as_ref().is_some_and(|cursor: &Cursor| cursor.is_cut_at_time) {
+        let reason = "this search has left out later offsets: download without the cursor".to_owned();
+        faults.push(Fault { field: "cursor", reason });
+    }
     let wheres = address.others(&[]).filter(|(name, value)| *name == "where" && !value.trim().is_empty());
     let wheres: Vec<String> = wheres.map(|(_, value)| value.to_owned()).collect();
     let columns: Vec<String> = FieldPath::split_list(&text("columns")).into_iter().map(str::to_owned).collect();
@@ -37,27 +43,11 @@ pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
         }
     }
     let limit = address.number("limit").unwrap_or(LIMIT).clamp(1, LIMIT_MAX);
-    let view = match address.text("as") {
-        Some("text") => View::Text,
-        Some("hex") => View::Hex,
-        _ => View::Decoded,
-    };
-    let is_page = address.parts().first().is_none_or(|part| part != "api");
-    let rendering = Rendering {
-        bytes_max: match (limit, is_page) {
-            (1, true) => SINGLE_PAGE_BYTES_MAX,
-            (1, false) => SINGLE_BYTES_MAX,
-            _ => LISTED_BYTES_MAX,
-        },
-        view,
-        // A page indents while it highlights.
-        is_indented: address.text("as") == Some("json") && !is_page,
-        shows_decimals: parsed(address, "decimals", "write true or false", &mut faults)
-            .unwrap_or(is_page && file.is_none()),
-    };
+    let rendering = rendering(address, limit, file, &mut faults);
     let search = SearchFilter {
         since: text("since"),
         until: text("until"),
+        before: text("before"),
         key: text("key"),
         header: text("header"),
         text: text("text"),
@@ -81,8 +71,31 @@ pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
         rendering,
         file,
         allows_partial,
+        scans_to_end,
     };
     (query, faults)
+}
+
+fn rendering(address: &Address, limit: usize, file: Option<FileFormat>, faults: &mut Vec<Fault>) -> Rendering {
+    let view = match address.text("as") {
+        Some("text") => View::Text,
+        Some("hex") => View::Hex,
+        _ => View::Decoded,
+    };
+    let is_page = address.parts().first().is_none_or(|part| part != "api");
+    // People read pages and spreadsheets. JSON is for programs, which get what `consume --decode` prints.
+    let is_for_people = file.map_or(is_page, |format| format == FileFormat::Csv);
+    Rendering {
+        bytes_max: match (limit, is_page) {
+            (1, true) => SINGLE_PAGE_BYTES_MAX,
+            (1, false) => SINGLE_BYTES_MAX,
+            _ => LISTED_BYTES_MAX,
+        },
+        view,
+        // A page indents while it highlights.
+        is_indented: address.text("as") == Some("json") && !is_page,
+        shows_decimals: parsed(address, "decimals", "write true or false", faults).unwrap_or(is_for_people),
+    }
 }
 
 fn parsed<T: FromStr>(address: &Address, name: &'static str, advice: &str, faults: &mut Vec<Fault>) -> Option<T> {

@@ -117,6 +117,25 @@ fn an_incomplete_search_never_says_nothing_found() {
 }
 
 #[test]
+fn a_search_that_stopped_at_its_time_says_so_and_offers_the_rest() {
+    let page = shown_with("before=1h", b"x", |found| found.stopped_at_time = true);
+    assert!(page.contains("?before=1h&amp;scan_to_end=true\">Search to the end of the log"), "{page}");
+    assert!(page.contains("the search is incomplete"), "{page}");
+    assert!(!page.contains("partial=true"), "a download reads to the end: {page}");
+    assert!(!shown("before=1h", b"x").contains("scan_to_end"));
+
+    let (_, faults) = query::parse(&Address::parse("/topics/orders/messages", "file=csv&cursor=1.0.0.0-5.s0"));
+    assert_eq!(faults[0].field, "cursor");
+}
+
+#[test]
+fn the_form_has_an_exclusive_end_and_keeps_an_inclusive_one_of_a_link() {
+    let page = shown("", b"x");
+    assert!(page.contains("name=\"before\"") && !page.contains("name=\"until\""), "{page}");
+    assert!(shown("until=2h", b"x").contains("name=\"until\" value=\"2h\""));
+}
+
+#[test]
 fn suggested_columns_are_valid_paths() {
     let page = shown("columns=n", br#"{"n": 1, "a": {"$b": 2, "c,<d>": 3}, "list": []}"#);
     assert!(page.contains("columns=n%2Ca.%24b\"") && page.contains("a[&quot;c,&lt;d&gt;&quot;]"), "{page}");

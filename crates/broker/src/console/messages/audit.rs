@@ -18,12 +18,12 @@ pub(in crate::console) fn audit(pages: &Pages, topic: &str, query: &MessageQuery
 
 /// Names the filters without their values, which are often the personal data that the topic holds.
 fn selection(query: &MessageQuery) -> String {
-    let SearchFilter { since, until, key, header, text, wheres } = &query.search;
+    let SearchFilter { since, until, before, key, header, text, wheres } = &query.search;
     let partition = query.partition.map_or_else(|| "all".to_owned(), |partition| partition.to_string());
     let mut parts = vec![format!("partition={partition}")];
     parts.extend(query.from.map(|offset| format!("from={offset}")));
 
-    for (name, time) in [("since", since), ("until", until)] {
+    for (name, time) in [("since", since), ("until", until), ("before", before)] {
         if !time.is_empty() {
             parts.push(format!("{name}={time}"));
         }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use stream_admin::selection::TimeRange;
 use stream_client::OffsetSpec;
 use stream_console::{BlockedPartition, CursorPosition, MessageQuery, Messages, Order};
 
-use super::filter::Times;
 use super::lane::Lane;
 use super::source::{Reader, Source};
 
@@ -20,7 +20,7 @@ const SAMPLES: i64 = 16;
 const TIERED_SAMPLE_INTERVAL: i64 = 4;
 /// Scanning this many offsets is cheaper than probing them.
 const UNPROBED_OFFSETS_MAX: i64 = 1000;
-/// After this time a page takes no more samples. A download takes all, because it cannot say what it may have missed.
+/// After this time a page takes no more samples.
 const SAMPLING_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// A lane for each partition that has something to scan. `result` gets the ends of the partitions.
@@ -28,7 +28,7 @@ pub(super) fn lanes(
     source: &mut Source<'_>,
     partitions: &[i32],
     query: &MessageQuery,
-    times: Times,
+    times: TimeRange,
     is_tiered: bool,
     result: &mut Messages,
 ) -> Vec<Lane> {
@@ -58,7 +58,8 @@ pub(super) fn lanes(
         let spec = if query.order == Order::NewestFirst { OffsetSpec::MaxTimestamp } else { first };
         look_up(source, &mut lanes, spec, |lane, _, time| lane.unread_time = Some(time).filter(|time| *time >= 0));
     }
-    if let Some(until) = times.until {
+    // Samples cannot rule out a late record. A page says so, and a download must be complete.
+    if let Some(until) = times.until.filter(|_| query.file.is_none() && !query.scans_to_end) {
         cut_at_time(source, &mut lanes, until, query);
     }
     lanes
@@ -138,9 +139,8 @@ fn cut_at_time(source: &mut Source<'_>, lanes: &mut Vec<Lane>, until: i64, query
     });
 
     let is_over = source.timer(SAMPLING_TIME_MAX);
-    let takes_sample = |number: i64, is_tiered: bool| {
-        query.file.is_some() || (!is_over() && (!is_tiered || number % TIERED_SAMPLE_INTERVAL == 0))
-    };
+    let takes_sample =
+        |number: i64, is_tiered: bool| !is_over() && (!is_tiered || number % TIERED_SAMPLE_INTERVAL == 0);
     let probed = lanes.iter_mut().filter_map(|lane| Some((*first_late.get(&lane.partition)?, lane))).collect();
     source.concurrently(probed, async |reader, (first, lane): (i64, &mut Lane)| {
         // After a failure the scan reads on, and reports it if it persists.

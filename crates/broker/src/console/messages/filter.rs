@@ -5,12 +5,11 @@ use std::str::FromStr;
 
 use memchr::memmem::Finder;
 use serde_json::Value;
-use stream_admin::record::has_header;
-use stream_admin::time::parse_moment;
+use stream_admin::selection::{Criteria, TextSearch, TimeError, TimeRange, TimeTexts};
 use stream_codec::batch::{Batch, RecordView};
 use stream_codec::compression::Compression;
 use stream_console::{Fault, MessageQuery};
-use stream_schema::{FieldPath, MissHint, RecordJson, Where, parse_json};
+use stream_schema::{FieldPath, RecordJson, Where, parse_json};
 
 use super::select::Location;
 use crate::console::decoder::{Decoded, Decoder};
@@ -24,14 +23,17 @@ const TEXT_BYTES_MAX: usize = 4096;
 /// Longest cell of a chosen column.
 const CELL_CHARS_MAX: usize = 200;
 
-/// The earliest and the latest timestamp (milliseconds).
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Times {
-    pub(super) since: Option<i64>,
-    pub(super) until: Option<i64>,
+/// What the filter says about a record.
+#[derive(Debug)]
+pub(super) enum Verdict {
+    Rejected,
+    /// With its value, parsed once for the JSON filters and the columns. An error says why the columns cannot be read.
+    Matches(Result<Option<RecordJson>, String>),
+    /// It passes all else, and the JSON filters cannot be applied, for this reason.
+    Undecided(String),
 }
 
-/// Values that the JSON filters could not be applied to.
+/// Values that a page has left out, because the JSON filters could not be applied to them.
 #[derive(Debug, Default)]
 pub(super) struct Skipped {
     /// Partition and offset: a scan may read a record twice.
@@ -43,20 +45,15 @@ pub(super) struct Skipped {
 /// What a record has to match, and the fields to show of it.
 #[derive(Debug, Default)]
 pub(super) struct Filter {
-    pub(super) times: Times,
-    key: Option<String>,
-    header: Option<String>,
-    text: Option<Finder<'static>>,
-    wheres: Vec<Where>,
+    pub(super) criteria: Criteria,
     columns: Vec<FieldPath>,
     /// Whether columns have Avro decimals as numbers.
     shows_decimals: bool,
-    /// Every uncompressed batch with a match contains these.
+    /// Every uncompressed batch with a match contains these: the header's name and the key.
     needles: Vec<Finder<'static>>,
     /// Whether key and text are also compared with decoded payloads.
     decodes: bool,
     pub(super) skipped: Skipped,
-    hint: MissHint,
 }
 
 impl Skipped {
@@ -65,7 +62,7 @@ impl Skipped {
         self.records.range((partition, i64::MIN)..=(partition, i64::MAX)).map(|(_, offset)| *offset)
     }
 
-    fn add(&mut self, Location { partition, offset, .. }: Location, reason: &str) {
+    pub(super) fn add(&mut self, Location { partition, offset, .. }: Location, reason: &str) {
         self.records.insert((partition, offset));
         self.reason.get_or_insert_with(|| format!("partition {partition} offset {offset}: {reason}"));
     }
@@ -74,19 +71,16 @@ impl Skipped {
 impl Filter {
     /// Durations count back from `now`. `decodes`: the topic has an Avro or Protobuf schema.
     pub(super) fn parse(query: &MessageQuery, now: i64, decodes: bool) -> Result<Filter, Vec<Fault>> {
-        let (search, mut faults) = (&query.search, Vec::new());
-        let mut time = |field, text: &str| {
-            let moment = (!text.trim().is_empty()).then(|| parse_moment(text, now)).transpose();
-            moment.unwrap_or_else(|reason| {
-                faults.push(Fault { field, reason });
-                None
-            })
-        };
-        let (since, until) = (time("since", &search.since), time("until", &search.until));
-        if since.is_some_and(|since| until.is_some_and(|until| since > until)) {
-            faults.push(Fault { field: "until", reason: "Until is earlier than Since: swap them".to_owned() });
-        }
-        let wheres = parse_all("where", &search.wheres, &mut faults);
+        let search = &query.search;
+        let [since, until, before] = [&search.since, &search.until, &search.before]
+            .map(|text| Some(text.as_str()).filter(|text| !text.trim().is_empty()));
+        let mut faults = Vec::new();
+        let times = TimeRange::parse(TimeTexts { since, until, before }, now, "").unwrap_or_else(|errors| {
+            faults.extend(errors.into_iter().map(|TimeError { field, reason }| Fault { field, reason }));
+            TimeRange::default()
+        });
+
+        let wheres: Vec<Where> = parse_all("where", &search.wheres, &mut faults);
         let columns = parse_all("columns", &query.columns, &mut faults);
         let texts = [("text", &search.text), ("key", &search.key), ("header", &search.header)];
         for (field, _) in texts.into_iter().filter(|(_, text)| text.len() > TEXT_BYTES_MAX) {
@@ -95,60 +89,74 @@ impl Filter {
         if !faults.is_empty() {
             return Err(faults);
         }
+
         let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-        let finder = |text: &str| Finder::new(text).into_owned();
-        let header_name = search.header.split('=').next().unwrap_or_default();
-        let needles = if decodes { [header_name, "", ""] } else { [header_name, &*search.text, &*search.key] };
-        Ok(Filter {
-            times: Times { since, until },
+        let criteria = Criteria {
+            times,
+            headers: Vec::from_iter(given(&search.header)),
             key: given(&search.key),
-            header: given(&search.header),
-            text: given(&search.text).as_deref().map(finder),
+            text: given(&search.text).as_deref().map(TextSearch::new),
             wheres,
+            ..Criteria::default()
+        };
+
+        let header_name = search.header.split('=').next().unwrap_or_default();
+        let needles = [header_name, if decodes { "" } else { search.key.as_str() }];
+        let finder = |text: &str| Finder::new(text).into_owned();
+        Ok(Filter {
+            criteria,
             columns,
             shows_decimals: query.rendering.shows_decimals,
             needles: needles.into_iter().filter(|text| !text.is_empty()).map(finder).collect(),
             decodes,
-            ..Filter::default()
+            skipped: Skipped::default(),
         })
     }
 
     /// False if the batch's bytes already rule out a match.
     pub(super) fn may_match(&self, batch: &Batch) -> bool {
-        !matches!(batch.header().attributes.compression(), Ok(Compression::None))
-            || self.needles.iter().all(|needle| needle.find(batch.bytes()).is_some())
+        if !matches!(batch.header().attributes.compression(), Ok(Compression::None)) {
+            return true;
+        }
+        self.needles.iter().all(|needle| needle.find(batch.bytes()).is_some())
+            && (self.decodes || self.criteria.text.as_ref().is_none_or(|text| text.may_be_in(batch.bytes())))
     }
 
     /// Whether one record can take long.
     pub(super) fn is_slow(&self) -> bool {
-        !self.wheres.is_empty() || !self.columns.is_empty()
-    }
-
-    /// Why the JSON filters matched nothing.
-    pub(super) fn hint(&self) -> Option<String> {
-        self.hint.text(&self.wheres)
+        !self.criteria.wheres.is_empty() || !self.columns.is_empty()
     }
 
     /// The cheapest checks come first.
-    pub(super) fn matches(&mut self, location: Location, record: &RecordView, decoder: &mut Decoder<'_>) -> bool {
-        let (Times { since, until }, time) = (self.times, location.timestamp);
-        since.is_none_or(|since| time >= since)
-            && until.is_none_or(|until| time <= until)
-            && self.header.as_deref().is_none_or(|header| has_header(record, header))
+    pub(super) fn check(&mut self, timestamp: i64, record: &RecordView, decoder: &mut Decoder<'_>) -> Verdict {
+        let is_candidate = self.criteria.times.contains(timestamp)
+            && self.criteria.has_headers(record)
             && self.has_key(record, decoder)
-            && self.has_text(record, decoder)
-            && (self.wheres.is_empty() || self.matches_json(location, record, decoder))
+            && self.has_text(record, decoder);
+        if !is_candidate {
+            return Verdict::Rejected;
+        }
+
+        let column_steps = |bytes: usize| self.columns.iter().map(|path| path.steps(bytes)).max();
+        if self.criteria.wheres.is_empty() {
+            let value = if self.columns.is_empty() { Ok(None) } else { json_of(record, decoder, column_steps) };
+            return Verdict::Matches(value.map(|value| value.map(|(json, _)| json)));
+        }
+
+        let filter_steps = |bytes: usize| self.criteria.wheres.iter().map(|filter| filter.steps(bytes)).max();
+        match json_of(record, decoder, filter_steps) {
+            Err(reason) => Verdict::Undecided(reason),
+            Ok(Some((json, bytes))) if self.criteria.check_fields(&json) => {
+                Verdict::Matches(check_size(bytes, column_steps(bytes)).map(|()| Some(json)))
+            }
+            Ok(_) => Verdict::Rejected,
+        }
     }
 
-    /// The chosen columns of a record: strings as they are, other fields as JSON. A page `cuts` long ones.
-    pub(super) fn cells(&self, record: &RecordView, decoder: &mut Decoder<'_>, cuts: bool) -> Vec<Option<String>> {
-        if self.columns.is_empty() {
-            return Vec::new();
-        }
-        let steps = |bytes| self.columns.iter().map(|path| path.steps(bytes)).max();
-        let value = json_of(record, decoder, steps).ok().flatten();
+    /// The chosen columns of a value: strings as they are, other fields as JSON. A page `cuts` long ones.
+    pub(super) fn cells(&self, value: Option<&RecordJson>, cuts: bool) -> Vec<Option<String>> {
         let cell = |path: &FieldPath| {
-            let mut texts = value.as_ref()?.texts(path, self.shows_decimals).peekable();
+            let mut texts = value?.texts(path, self.shows_decimals).peekable();
             let has_fields = texts.peek().is_some();
             let mut cell = String::new();
             for (index, text) in texts.enumerate() {
@@ -163,38 +171,15 @@ impl Filter {
     }
 
     fn has_key(&self, record: &RecordView, decoder: &mut Decoder<'_>) -> bool {
-        let Some(wanted) = &self.key else { return true };
-        let Some(key) = &record.key else { return false };
-        let is_wanted = |json: &str| json == wanted || parse_json(json.as_bytes()).is_some_and(|key| key == *wanted);
-        key == wanted || (self.decodes && decoder.key(record).ok().flatten().is_some_and(|key| key.has_form(is_wanted)))
+        let is_wanted = |json: &str| self.criteria.is_decoded_key(json.as_bytes());
+        self.criteria.is_stored_key(record.key.as_deref())
+            || (self.decodes && decoder.key(record).ok().flatten().is_some_and(|key| key.has_form(is_wanted)))
     }
 
     fn has_text(&self, record: &RecordView, decoder: &mut Decoder<'_>) -> bool {
-        let Some(text) = &self.text else { return true };
-        let contains = |bytes: &[u8]| text.find(bytes).is_some();
-        record.value.as_deref().is_some_and(contains)
-            || (self.decodes
-                && decoder
-                    .value(record)
-                    .ok()
-                    .flatten()
-                    .is_some_and(|value| value.has_form(|json| contains(json.as_bytes()))))
-    }
-
-    fn matches_json(&mut self, location: Location, record: &RecordView, decoder: &mut Decoder<'_>) -> bool {
-        let value = match json_of(record, decoder, |bytes| self.wheres.iter().map(|filter| filter.steps(bytes)).max()) {
-            Ok(Some(value)) => value,
-            Ok(None) => return false,
-            Err(reason) => {
-                self.skipped.add(location, &reason);
-                return false;
-            }
-        };
-        let is_match = self.wheres.iter().all(|filter| filter.finds(&value));
-        if !is_match {
-            self.hint.observe(&self.wheres, &value);
-        }
-        is_match
+        let contains = |json: &str| self.criteria.has_text(Some(json.as_bytes()));
+        self.criteria.has_text(record.value.as_deref())
+            || (self.decodes && decoder.value(record).ok().flatten().is_some_and(|value| value.has_form(contains)))
     }
 }
 
@@ -203,18 +188,19 @@ fn parse_all<T: FromStr<Err = String>>(field: &'static str, texts: &[String], fa
     texts.iter().filter_map(parse).collect()
 }
 
-/// None if the value is not JSON. `steps` is the cost of the paths for a size; an error says why the value is not parsed.
+/// The parsed value and the size of its text; none if it is not JSON. `steps` is the cost of the paths for a size. An
+/// error says why the value is not parsed.
 fn json_of(
     record: &RecordView,
     decoder: &mut Decoder<'_>,
     steps: impl Fn(usize) -> Option<usize>,
-) -> Result<Option<RecordJson>, String> {
+) -> Result<Option<(RecordJson, usize)>, String> {
     let Some(stored) = &record.value else { return Ok(None) };
-    let check_size = |bytes: usize| match bytes > JSON_BYTES_MAX || steps(bytes) > Some(STEPS_MAX) {
-        true => Err("the value is too large for this JSON path".to_owned()),
-        false => Ok(()),
+    let mut bytes = 0;
+    let mut parse = |text: &[u8]| {
+        bytes = text.len();
+        check_size(bytes, steps(bytes)).map(|()| parse_json(text))
     };
-    let parse = |text: &[u8]| check_size(text.len()).map(|()| parse_json(text));
 
     let forms = |decoded: Decoded<'_>| Ok((decoded.fields()?, decoded.fields_with_decimals()));
     let (value, with_decimals) = match decoder.value(record).and_then(|decoded| decoded.map(forms).transpose()) {
@@ -229,7 +215,15 @@ fn json_of(
 
     // A large scale makes this form much longer than the other.
     if let Some(text) = &with_decimals {
-        check_size(text.len())?;
+        bytes = bytes.max(text.len());
+        check_size(bytes, steps(bytes))?;
     }
-    Ok(value.map(|value| RecordJson::new(value, with_decimals.as_deref())))
+    Ok(value.map(|value| (RecordJson::new(value, with_decimals.as_deref()), bytes)))
+}
+
+fn check_size(bytes: usize, steps: Option<usize>) -> Result<(), String> {
+    if bytes > JSON_BYTES_MAX || steps > Some(STEPS_MAX) {
+        return Err("the value is too large for this JSON path".to_owned());
+    }
+    Ok(())
 }

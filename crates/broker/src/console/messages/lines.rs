@@ -1,7 +1,9 @@
 //! Records as lines of a file.
 
-use bytes::Bytes;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use stream_admin::csv::{field_cell, text_cell};
 use stream_admin::record;
 use stream_admin::time::format_moment;
 use stream_client::Uncommitted;
@@ -12,8 +14,8 @@ use super::select::Location;
 
 /// What a table begins with. The first character says to spreadsheets that this is UTF-8. What is no text stands in base64, in a column of
 /// its own.
-const HEADINGS: &str = "\u{feff}topic,partition,offset,timestamp,key,key_base64,value,value_base64,headers";
-const COLUMNS: [&str; 5] = ["key", "key_base64", "value", "value_base64", "headers"];
+const HEADINGS: &str = "\u{feff}topic,partition,offset,timestamp,key,key_base64,value,value_base64,headers,problem";
+const COLUMNS: [&str; 6] = ["key", "key_base64", "value", "value_base64", "headers", "problem"];
 /// Follows those if uncommitted records are included.
 const TRANSACTION_COLUMN: &str = "transaction";
 
@@ -27,16 +29,19 @@ pub(super) fn beginning(format: FileFormat, query: &MessageQuery) -> String {
     if query.reads_uncommitted {
         row = row + "," + TRANSACTION_COLUMN;
     }
-    query.columns.iter().fold(row, |row, path| row + "," + &cell(path)) + "\r\n"
+    query.columns.iter().fold(row, |row, path| row + "," + &text_cell(path)) + "\r\n"
 }
 
 /// One record.
 pub(super) struct Line<'a> {
     pub(super) topic: &'a str,
     pub(super) location: Location,
+    /// With its key and value decoded.
     pub(super) record: &'a RecordView,
-    /// Its value, decoded with its schema.
-    pub(super) json: Option<String>,
+    /// Whether the value could not be decoded, and is the stored bytes.
+    pub(super) is_raw: bool,
+    /// Why the value could not be decoded, or why the JSON filters or the columns could not be applied to it.
+    pub(super) problem: Option<String>,
     pub(super) transaction: Option<Uncommitted>,
     /// The query's own columns.
     pub(super) fields: &'a [Option<String>],
@@ -44,71 +49,72 @@ pub(super) struct Line<'a> {
 
 impl Line<'_> {
     pub(super) fn encode(self, format: FileFormat, has_transaction_column: bool) -> Vec<u8> {
-        let Line { topic, location: Location { partition, offset, timestamp }, record, json, transaction, fields } =
-            self;
-        let mut object = match json {
-            Some(json) => {
-                let value = Some(Bytes::from(json));
-                record::as_json(topic, partition, offset, timestamp, &RecordView { value, ..record.clone() })
-            }
-            None => record::as_json(topic, partition, offset, timestamp, record),
-        };
+        let Line { topic, location, record, is_raw, problem, transaction, fields } = self;
+        let Location { partition, offset, timestamp } = location;
+        let mut object = record::as_json(topic, partition, offset, timestamp, record);
         record::mark(&mut object, transaction);
+        if let Some(problem) = problem {
+            object["problem"] = problem.into();
+        }
         if format == FileFormat::JsonLines {
             return format!("{object}\n").into();
         }
 
-        let mut row = format!("{},{partition},{offset},{}", cell(topic), format_moment(timestamp));
+        // Binary values can be valid UTF-8, but a spreadsheet would drop their control characters.
+        if let Some(value) = record.value.as_ref().filter(|_| is_raw) {
+            object["value"] = Value::Null;
+            object["value_base64"] = STANDARD.encode(value).into();
+        }
+
+        let mut row = format!("{},{partition},{offset},{}", text_cell(topic), format_moment(timestamp));
         for column in COLUMNS.into_iter().chain(has_transaction_column.then_some(TRANSACTION_COLUMN)) {
             row.push(',');
             row += &match object.get(column) {
                 None | Some(Value::Null) => String::new(),
-                Some(Value::String(text)) => cell(text),
-                Some(other) => cell(&other.to_string()),
+                Some(Value::String(text)) => text_cell(text),
+                Some(other) => text_cell(&other.to_string()),
             };
         }
 
-        for field in fields.iter().map(|field| field.as_deref().unwrap_or_default()) {
-            // A negative number is no formula.
-            let is_plain = field.is_empty() || field.parse::<serde_json::Number>().is_ok();
-            row = row + "," + &if is_plain { field.to_owned() } else { cell(field) };
+        for field in fields {
+            row.push(',');
+            row.extend(field.as_deref().filter(|field| !field.is_empty()).map(field_cell));
         }
         (row + "\r\n").into()
     }
 }
 
-/// Text, whatever it is: spreadsheets run what begins like a formula, so a quote stands before that.
-fn cell(text: &str) -> String {
-    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']);
-    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
-    #[test]
-    fn a_cell_is_never_a_formula() {
-        for text in ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", "＝1"] {
-            assert_eq!(cell(text), format!("\"'{text}\""));
-        }
-        assert_eq!(cell("a \"b\",\n=c"), "\"a \"\"b\"\",\n=c\"");
+    fn encode(value: &'static [u8], problem: Option<&str>, format: FileFormat) -> String {
+        let value = Some(Bytes::from_static(value));
+        let line = Line {
+            topic: "t",
+            location: Location { partition: 3, offset: 7, timestamp: 1000 },
+            record: &RecordView { offset_delta: 0, timestamp_delta: 0, key: None, value, headers: Vec::new() },
+            is_raw: problem.is_some(),
+            problem: problem.map(str::to_owned),
+            transaction: None,
+            fields: &[],
+        };
+        String::from_utf8(line.encode(format, false)).unwrap()
     }
 
     #[test]
     fn what_is_no_text_has_a_column_of_its_own() {
-        let record = RecordView {
-            offset_delta: 0,
-            timestamp_delta: 0,
-            key: None,
-            value: Some(Bytes::from_static(&[0xff, 0])),
-            headers: Vec::new(),
-        };
-        let location = Location { partition: 3, offset: 7, timestamp: 1000 };
-        let line = |json| Line { topic: "t", location, record: &record, json, transaction: None, fields: &[] };
-        let row = line(None).encode(FileFormat::Csv, false);
-        assert_eq!(String::from_utf8_lossy(&row), "\"t\",3,7,1970-01-01T00:00:01.000Z,,,,\"/wA=\",\"[]\"\r\n");
-        let row = line(Some("{}".to_owned())).encode(FileFormat::JsonLines, false);
-        assert!(String::from_utf8_lossy(&row).ends_with("\"topic\":\"t\",\"value\":\"{}\"}\n"));
+        let row = encode(&[0xff, 0], None, FileFormat::Csv);
+        assert_eq!(row, "\"t\",3,7,1970-01-01T00:00:01.000Z,,,,\"/wA=\",\"[]\",\r\n");
+        assert!(encode(b"{}", None, FileFormat::JsonLines).ends_with("\"topic\":\"t\",\"value\":\"{}\"}\n"));
+    }
+
+    #[test]
+    fn an_undecodable_value_is_marked_and_keeps_its_bytes() {
+        let row = encode(&[0, 0, 0, 0, 9, 2], Some("no schema 9"), FileFormat::Csv);
+        assert!(row.ends_with("Z,,,,\"AAAAAAkC\",\"[]\",\"no schema 9\"\r\n"), "{row}");
+        assert!(encode(&[0], Some("no schema 9"), FileFormat::JsonLines).contains("\"problem\":\"no schema 9\""));
     }
 }

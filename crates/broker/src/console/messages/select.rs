@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use stream_client::Uncommitted;
 use stream_codec::batch::RecordView;
-use stream_console::{Message, MessageQuery, Payload, Rendering, View};
+use stream_console::{FileFormat, Message, MessageQuery, Payload, Rendering, View};
+use stream_schema::{RecordJson, parse_json, unframe};
 
-use super::filter::Filter;
+use super::filter::{Filter, Verdict};
 use super::lines::Line;
 use crate::console::decoder::{Decoded, Decoder};
 
@@ -45,28 +46,65 @@ impl Selector<'_> {
         record: &RecordView,
         transaction: Option<Uncommitted>,
     ) -> Option<(Selected, usize)> {
-        if !self.filter.matches(location, record, &mut self.decoder) {
-            return None;
-        }
+        let fields = match self.filter.check(location.timestamp, record, &mut self.decoder) {
+            Verdict::Rejected => return None,
+            Verdict::Matches(fields) => fields,
+            // A file cannot say afterwards what it has left out, so it has the record, with a mark.
+            Verdict::Undecided(reason) if self.query.file.is_some() => Err(reason),
+            Verdict::Undecided(reason) => {
+                self.filter.skipped.add(location, &reason);
+                return None;
+            }
+        };
+
         if let Some(format) = self.query.file {
-            let decoded =
-                if self.query.rendering.view == View::Decoded { self.decoder.value(record) } else { Ok(None) };
-            let json =
-                decoded.ok().flatten().and_then(|decoded| decoded.text(self.query.rendering.shows_decimals).ok());
-            let fields = self.filter.cells(record, &mut self.decoder, false);
-            let line = Line { topic: self.topic, location, record, json, transaction, fields: &fields };
-            let line = line.encode(format, self.query.reads_uncommitted);
+            let line = self.line(format, location, record, transaction, fields);
             let bytes = line.len();
             return Some((Selected::Line(line), bytes));
         }
-        let message = Message { transaction: transaction.map(Uncommitted::name), ..self.message(location, record) };
+
+        let message = self.message(location, record, fields.ok().flatten().as_ref());
+        let message = Message { transaction: transaction.map(Uncommitted::name), ..message };
         let headers = message.headers.iter().map(|(name, value)| name.len() + weight(value.as_ref()));
         let texts = headers.chain(message.fields.iter().flatten().map(String::len)).sum::<usize>();
         let bytes = weight(message.key.as_ref()) + weight(message.value.as_ref()) + texts;
         Some((Selected::Message(Box::new(message)), bytes + MESSAGE_BYTES))
     }
 
-    fn message(&mut self, Location { partition, offset, timestamp }: Location, record: &RecordView) -> Message {
+    /// Has the key and the value that a page shows. `fields` is the parsed value, or why it could not be parsed.
+    fn line(
+        &mut self,
+        format: FileFormat,
+        location: Location,
+        record: &RecordView,
+        transaction: Option<Uncommitted>,
+        fields: Result<Option<RecordJson>, String>,
+    ) -> Vec<u8> {
+        let cells = self.filter.cells(fields.as_ref().ok().and_then(Option::as_ref), false);
+        let mut problem = fields.err();
+
+        let mut shown = record.clone();
+        let mut is_raw = false;
+        if self.query.rendering.view == View::Decoded {
+            let shows_decimals = self.query.rendering.shows_decimals;
+            if let Ok(key) = text_of(record.key.as_ref(), self.decoder.key(record), shows_decimals) {
+                shown.key = key;
+            }
+            match text_of(record.value.as_ref(), self.decoder.value(record), shows_decimals) {
+                Ok(value) => shown.value = value,
+                Err(reason) => {
+                    problem = Some(reason);
+                    is_raw = true;
+                }
+            }
+        }
+
+        let line = Line { topic: self.topic, location, record: &shown, is_raw, problem, transaction, fields: &cells };
+        line.encode(format, self.query.reads_uncommitted)
+    }
+
+    fn message(&mut self, location: Location, record: &RecordView, fields: Option<&RecordJson>) -> Message {
+        let Location { partition, offset, timestamp } = location;
         let rendering = self.query.rendering;
         let factor = if self.query.limit == 1 { SINGLE_FACTOR } else { 1 };
         let (headers_max, header_bytes_max) = (HEADERS_MAX * factor, HEADER_BYTES_MAX * factor);
@@ -92,8 +130,26 @@ impl Selector<'_> {
             value,
             headers: headers.collect(),
             headers_left_out: record.headers.len().saturating_sub(headers_max),
-            fields: self.filter.cells(record, &mut self.decoder, true),
+            fields: self.filter.cells(fields, true),
             transaction: None,
+        }
+    }
+}
+
+/// A key or value as its schema decodes it, or as it is stored if it names none. An error says why it cannot be decoded.
+fn text_of(
+    stored: Option<&Bytes>,
+    decoded: Result<Option<Decoded<'_>>, String>,
+    shows_decimals: bool,
+) -> Result<Option<Bytes>, String> {
+    let Some(stored) = stored else { return Ok(None) };
+    match decoded.and_then(|decoded| decoded.map(|decoded| decoded.text(shows_decimals)).transpose()) {
+        Ok(text) => Ok(Some(text.map_or_else(|| stored.clone(), Bytes::from))),
+        Err(reason) => {
+            // Framed JSON needs no schema.
+            let (_, json) = unframe(stored, None);
+            let is_object = json.starts_with(b"{") && parse_json(json).is_some();
+            if is_object { Ok(Some(stored.slice_ref(json))) } else { Err(reason) }
         }
     }
 }
