@@ -264,14 +264,20 @@ def test_records_that_were_compacted_since_are_no_finding(archive):
         archive.write(day, 5, 5 * day + 5, key="same")
     wait_for(lambda: min(archive.log_offsets(), default=0) >= 9, 60, "the first object's records are compacted", every=0.2)
 
-    [found] = archive.report(COMPLETE, "--digests", archive.digests, "--save")["ranges"]
-    assert (found["records"], found["status"]) == (15, LOG)
+    # The last object matches the log until its records are compacted too.
+    found, *rest = archive.report(COMPLETE, "--digests", archive.digests, "--save")["ranges"]
+    assert found["status"] == "compacted"
+    assert [(other["first_offset"], other["status"]) for other in rest] in [[], [(10, LOG)]]
+    assert found["records"] + sum(other["records"] for other in rest) == 15
     assert found["detail"].startswith("records compacted since")
-    assert archive.with_digests(COMPLETE)[0][2] == DIGEST
+    saved = archive.report(COMPLETE, "--digests", archive.digests)["ranges"][0]
+    assert (saved["status"], saved["detail"]) == (DIGEST, "it was unproven when the digest was saved")
 
     # The log can no longer tell that this line is missing, and must not claim that nothing is.
     archive.edit(archive.keys()[0], lambda lines: lines[:2] + lines[3:])
-    assert archive.verify(UNPROVEN) == [(0, 4, "unproven"), (5, 14, LOG)]
+    edited, *rest = archive.verify(UNPROVEN)
+    assert edited == (0, 4, "unproven")
+    assert rest in [[(5, 14, "compacted")], [(5, 9, "compacted"), (10, 14, LOG)]]
     assert archive.differences("--digests", archive.digests) == ["the saved digest has a record count of 5"]
 
     archive.configure(cleanup_policy="delete")
@@ -501,6 +507,7 @@ def test_a_login_with_three_permissions_verifies_a_bucket_and_only_reads(minio, 
         expected = [(0, 7, LOG), (0, 0, LOG)]
         assert archive.verify(COMPLETE, "--digests", archive.digests, "--save", user=user, broker=stranger) == expected
         assert {method for method, path in bucket.requests[seen:] if "archive" in path} == {"GET"}
+        assert archive.report(COMPLETE, user=user, broker=stranger)["unreplayed_dead_letters"] is None
 
         cluster.kill(cluster.leader_of(archive.topic))
         assert archive.verify(COMPLETE, "--timeout", "60s", user=user, broker=stranger) == expected

@@ -23,7 +23,7 @@ from lib.terminal import Terminal
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 MIDNIGHT = 1_772_323_200_000  # 2026-03-01T00:00:00Z
-DAY = ("--at", "2026-03-01", "--until", "2026-03-01T23:59:59.999Z")
+DAY = ("--at", "2026-03-01", "--before", "2026-03-02")
 IN_DAY = f"time BETWEEN {MIDNIGHT} AND {MIDNIGHT + DAY_MS - 1}"
 KEPT = {"retention.ms": "-1"}
 FIGURES = ["records", "bytes", "min_size", "mean_size", "max_size", "oldest_timestamp", "newest_timestamp", "summed_records"]
@@ -43,6 +43,8 @@ GROUPINGS = {
     "field:data.model": "json->>'$.data.model'",
     "field:/team": "json->>'$.team'",
     "hour": "strftime(date_trunc('hour', epoch_ms(time)), '%Y-%m-%dT%H:%M:%SZ')",
+    "day": "strftime(epoch_ms(time), '%Y-%m-%d')",
+    "month": "strftime(epoch_ms(time), '%Y-%m')",
 }
 
 
@@ -132,7 +134,9 @@ def test_the_largest_groups_come_first(node, usage, order, column):
 
 
 SELECTIONS = {
-    " ".join(DAY) + " --scan-to-end": IN_DAY,
+    " ".join(DAY): IN_DAY,
+    "--at 2026-03-01 --until 2026-03-01T23:59:59.999Z --scan-to-end": IN_DAY,
+    "--text zen-72b": "value LIKE '%zen-72b%'",
     "--at 2026-03-02": f"time >= {MIDNIGHT + DAY_MS}",
     "-p 0,2 --offset 100 --until-offset 499": "partition != 1 AND position BETWEEN 100 AND 499",
     "--offset -50": "id IN (SELECT id FROM records QUALIFY row_number() OVER (PARTITION BY partition ORDER BY id DESC) <= 50)",
@@ -152,15 +156,13 @@ def test_ranges_and_filters_select_what_duckdb_does(node, usage, flags):
     assert rows(report["groups"], "name") == usage.query("key", SELECTIONS[flags], "1 NULLS FIRST")
 
 
-def test_until_says_when_it_may_have_missed_late_records(node, topic_name):
+def test_late_records_are_counted(node, topic_name):
     topic = node.create_topic(topic_name(), config=KEPT)
     times = [MIDNIGHT] + [MIDNIGHT + 2 * DAY_MS] * 1500 + [MIDNIGHT + 1]
     send(node, topic, [{"value": "v", "timestamp": timestamp} for timestamp in times])
 
-    early, whole = stats(node, topic, *DAY), stats(node, topic, *DAY, "--scan-to-end")
+    whole = stats(node, topic, *DAY)
 
-    assert (early["total"]["records"], early["estimate"]) == (1, True)
-    assert "note: this is an estimate" in node.command("topics", "stats", topic, *DAY)
     assert (whole["total"]["records"], whole["estimate"], whole["notes"]) == (2, False, [])
 
 
@@ -170,8 +172,17 @@ def test_at_says_when_the_log_no_longer_reaches_back_to_it(node, topic_name):
     node.command("topics", "purge", topic, "--yes")
     send(node, topic, [{"value": "kept", "timestamp": MIDNIGHT + age} for age in (HOUR_MS, DAY_MS)])
 
-    assert stats(node, topic, *DAY)["notes"] == ["the log begins after --at, so deleted records may have been in the range (partitions 0)"]
+    done = node.run("topics", "stats", topic, *DAY)
+    assert done.returncode == 6
+    assert f"the log no longer has offsets 0 to 0 of {topic}-0" in done.stdout
     assert stats(node, topic, "--at", "2026-03-02")["notes"] == []
+
+
+def test_a_compacted_topic_says_that_old_versions_count(node, topic_name):
+    topic = node.create_topic(topic_name(), config={"cleanup.policy": "compact"})
+
+    [note] = stats(node, topic)["notes"]
+    assert "old versions" in note
 
 
 def test_only_committed_records_count(deployment, topic_name):
@@ -208,6 +219,7 @@ def test_read_on_the_topic_is_all_that_it_needs(production, topic_name):
 
     production.allow(user, "--topic", topic, "--operation", "Read")
     assert "records 1," in production.run("topics", "stats", topic, user=user).stdout
+    assert json.loads(production.run("topics", "stats", topic, "-o", "json", user=user).stdout)["unreplayed_dead_letters"] is None
 
 
 def test_avro_decimals_and_protobuf_integers_are_summed_exactly(node, topic_name):
@@ -275,6 +287,12 @@ def test_memory_is_bounded_and_an_estimate_says_so(node, topic_name, tmp_path):
     assert "MAX-UNCOUNTED" in table
     assert "note: the groups are an estimate" in table
 
+    assert node.run("produce", topic, "--key", "largest", stdin="1e6\n").returncode == 0
+    by_sum, peak_by_sum = run("--sum", "$", "--sort", "sum", "--top", "3")
+    assert {group["name"]: group["sum"] for group in by_sum["groups"]} == {"largest": "1000000"} | {key: str(n) for key, n in exact.items()}
+    assert (by_sum["estimate"], by_sum["group_count"]) == (False, len(set(keys)) + 1)
+    assert peak_by_sum < 3 * peak
+
 
 def test_a_terminal_shows_progress(node, usage):
     terminal = Terminal([release_binary(), "topics", "stats", usage.topic, *node.flags()])
@@ -287,12 +305,12 @@ def test_a_terminal_shows_progress(node, usage):
 @pytest.mark.parametrize(
     ("flags", "message"),
     [
-        ("--by value", "write key, hour, header:NAME or field:JSONPATH"),
-        ("--by header:", "write key, hour, header:NAME or field:JSONPATH"),
+        ("--by value", "write key, hour, day, month, header:NAME or field:JSONPATH"),
+        ("--by header:", "write key, hour, day, month, header:NAME or field:JSONPATH"),
         ("--by field:a[", "is not a JSON path"),
         ("--sum a+b", "is not a JSON path"),
         ("--sort sum", "--sum <JSONPATH>"),
-        ("--scan-to-end", "--until <TIME>"),
+        ("--until 1h --before 1h", "--before <TIME>"),
         ("--top -1", "--top"),
         ("-p 3", "has no partition 3"),
         ("--at yesterday", "is not a time"),

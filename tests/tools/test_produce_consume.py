@@ -90,18 +90,20 @@ def test_tombstones_reach_the_keys_that_librdkafka_wrote(node, topic_name):
 
 def test_consume_ends_at_a_time_or_an_offset(node, topic_name):
     topic = node.create_topic(topic_name(), 3, config={"retention.ms": "-1"})
-    # The second record is from a producer with a fast clock. The last one shows that reading has stopped.
+    # The second record is from a producer with a fast clock. The last one arrives long after its time.
     times = [0, HOUR, 2, 4, 3, *[HOUR] * 1000, 1]
     produce_json(node, topic, [{"value": offset, "timestamp": EPOCH + time} for offset, time in enumerate(times)], "-p", "0")
     produce_json(node, topic, [{"value": "other", "timestamp": EPOCH}], "-p", "1")
 
     for flags, expected in [
-        (f"--until {EPOCH + 3}", "0 2 4 other"),
-        (f"--at {EPOCH + 1} --until {EPOCH + 2}", "2"),
+        (f"--until {EPOCH + 3}", "0 1005 2 4 other"),
+        (f"--before {EPOCH + 3}", "0 1005 2 other"),
+        (f"--at {EPOCH + 3} --before {EPOCH + 5}", "3 4"),
+        (f"--at {EPOCH + 1} --until {EPOCH + 2}", "1005 2"),
         (f"--until {EPOCH - 1}", ""),
         ("--until-offset 1", "0 1 other"),
         ("-o 2 --until-offset 3", "2 3"),
-        ("-p 1 --until-offset 99 --until 2999-01-01", "other"),
+        ("-p 1 --until-offset 99 --before 2999-01-01", "other"),
         ("-p 1 --until now", "other"),
     ]:
         assert sorted(node.command("consume", topic, *flags.split()).split()) == expected.split(), flags

@@ -25,6 +25,7 @@ LEFT_OUT = {
     "hanzo-stream cluster check": "fails for an open broker: cluster/test_check.py",
     "hanzo-stream backup": "needs an object store: the suite store",
     "hanzo-stream archive verify": "needs an object store: store/test_archive_verify.py",
+    "--archive --config": "needs an object store: store/test_month_end.py",
     "hanzo-stream store": "needs an object store: store/test_store_check.py",
     "hanzo-stream topics restore": "needs an object store: the suite store",
     "remote.storage.enable=true": "needs an object store: store/test_disk_full_remedies.py",

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
+use crate::consume::archive::ArchiveSource;
 use crate::error::CliError;
 use crate::{
     acls, backup, catalog, cluster, completions, configs, consume, dead_letters, dump, groups, man, mirror, perf,
@@ -67,6 +68,18 @@ pub enum Command {
     Completions(completions::CompletionsArguments),
     /// Print the manual page
     Man(man::ManArguments),
+}
+
+impl Command {
+    /// The archive that the command is to read. The caller opens its store.
+    pub fn archive(&mut self) -> Option<&mut ArchiveSource> {
+        let selection = match self {
+            Command::Consume(arguments) => &mut arguments.selection,
+            Command::Topics(topics::TopicsCommand::Stats(arguments)) => &mut arguments.selection,
+            _ => return None,
+        };
+        selection.source.archive.then_some(&mut selection.source)
+    }
 }
 
 /// Runs a command; `whole` is the command line that it is part of.

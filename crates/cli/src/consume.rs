@@ -1,8 +1,10 @@
 //! `consume`: prints the records of a topic.
 
+pub(crate) mod archive;
 mod decoder;
 pub(crate) mod end;
 pub(crate) mod filter;
+pub(crate) mod gaps;
 pub(crate) mod record_format;
 pub(crate) mod selection;
 pub(crate) mod start;
@@ -24,11 +26,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{WRITE_BYTES, write_records};
+use crate::output::{WRITE_BYTES, escaped, write_records};
 use crate::progress;
 use crate::topics::names::{self, Named};
+use archive::History;
 use end::Ends;
-use filter::Filter;
+use filter::{Filter, Selected};
+use gaps::Gaps;
 use record_format::{Style, write_record};
 use selection::Selection;
 use start::{Partition, starts};
@@ -41,7 +45,10 @@ Examples:
   hanzo-stream consume orders --group billing -n 100
   hanzo-stream consume orders --partition 3 --offset 1500 -n 1
   hanzo-stream consume orders --at 15m
-  hanzo-stream consume orders --at 2h --until 1h --header source=import
+  hanzo-stream consume orders --at 2h --before 1h --header source=import
+  hanzo-stream consume orders --at 2026-03-01 --before 2026-04-01 \\
+      --archive --config server.properties --text refund
+      a month, also from the archive
   hanzo-stream consume orders --tail 5
       the last 5 records, then new ones
   hanzo-stream consume 'orders*' payments --show topic
@@ -60,10 +67,10 @@ pub struct ConsumeArguments {
     #[arg(value_name = "TOPIC", required = true, value_parser = Named::parse, add = ArgValueCandidates::new(completions::topics))]
     topics: Vec<Named>,
     /// Read as a member of this consumer group, and commit what was printed
-    #[arg(long, value_name = "ID", conflicts_with_all = ["partition", "offset", "at", "tail", "exit_at_end", "until", "until_offset"])]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["partition", "offset", "at", "tail", "exit_at_end", "before", "until", "until_offset", "archive"])]
     group: Option<String>,
     #[command(flatten)]
-    selection: Selection,
+    pub(crate) selection: Selection,
     /// What is printed: the value of each record, or the whole record as JSON
     #[arg(long, value_enum, default_value_t = RecordFormat::Text)]
     format: RecordFormat,
@@ -144,7 +151,7 @@ impl Printer<'_> {
 
     async fn add(&mut self, fetched: &FetchedBatch) -> Result<(), CliError> {
         let partition = (fetched.topic.clone(), fetched.partition);
-        let mut end = self.ends.of(&partition);
+        let end = self.ends.of(&partition);
         for record in records(fetched)? {
             let record = record?;
             let offset = fetched.batch.offset_of(&record).0;
@@ -155,18 +162,29 @@ impl Printer<'_> {
                 self.stopped_at = Some((partition, offset));
                 break;
             }
-            if let Some(end) = &mut end
-                && !end.admit(offset, fetched.batch.timestamp_of(&record))
-            {
-                continue;
-            }
-
-            if let Some(record) = self.filter.apply(fetched, record).await? {
-                write_record(&mut self.lines, fetched, &record, &self.arguments.style());
-                self.printed += 1;
+            if offset < end {
+                self.add_record(fetched, record).await?;
             }
         }
         Ok(())
+    }
+
+    async fn add_record(&mut self, fetched: &FetchedBatch, record: RecordView) -> Result<(), CliError> {
+        if let Some(record) = self.filter.apply(fetched, record).await? {
+            write_record(&mut self.lines, fetched, &record, &self.arguments.style());
+            self.printed += 1;
+        }
+        Ok(())
+    }
+
+    /// Formats records of the archive and the log until there is enough to write. Returns whether more may follow. The
+    /// caller writes the output, also after an error.
+    async fn add_history(&mut self, history: &mut History<'_>) -> Result<bool, CliError> {
+        while !self.is_done() && self.lines.len() < WRITE_BYTES {
+            let Some(found) = history.next().await? else { return Ok(false) };
+            self.add_record(&found.fetched, found.record).await?;
+        }
+        Ok(!self.is_done())
     }
 
     /// Adds a record that is a line already.
@@ -183,9 +201,15 @@ impl Printer<'_> {
 
     /// Says on stderr which of the wanted records open transactions hold back.
     fn report_blocked(&self, mut blocked: BTreeMap<Partition, i64>) {
-        blocked.retain(|partition, log_end| self.ends.wants_more(partition, *log_end, &self.arguments.selection));
+        blocked.retain(|_, log_end| *log_end < self.arguments.selection.end_offset());
         if let Some(note) = blocked_note(&blocked) {
             self.bar.suspend(|| eprintln!("hanzo-stream: note: {note}; --read-uncommitted prints them too"));
+        }
+    }
+
+    fn report_gaps(&self, gaps: &Gaps) {
+        for note in gaps.notes(&self.arguments.selection) {
+            self.bar.suspend(|| eprintln!("hanzo-stream: warning: {}", escaped(&note)));
         }
     }
 
@@ -245,6 +269,11 @@ fn what(topics: &[Topic]) -> String {
 }
 
 pub(crate) async fn run(mut arguments: ConsumeArguments) -> Result<(), CliError> {
+    arguments.selection.resolve()?;
+    if arguments.connection.is_json() {
+        arguments.format = RecordFormat::Json;
+    }
+
     // Fields suggest a complete description, so an aborted record must not look like the others.
     let show = &mut arguments.show;
     if arguments.selection.read_uncommitted && !show.is_empty() && !show.contains(&Shown::Transaction) {
@@ -309,13 +338,17 @@ async fn alone(
     let selection = &printer.arguments.selection;
     let tried = || format!("consuming {}", what(topics));
     let partitions = partitions(topics, &selection.partition)?;
+    if let Some(history) = Box::pin(History::open(client, selection, topics, &partitions)).await? {
+        return Box::pin(print_history(history, printer, stop)).await;
+    }
+
     let log_ends = if selection.has_end() || selection.tail.is_some() {
         LogEnds::of(client, &partitions, selection.isolation()).await?
     } else {
         LogEnds::default()
     };
     if selection.has_end() {
-        printer.ends = Ends::new(selection, &log_ends.offsets)?;
+        printer.ends = Ends::new(selection, &log_ends.offsets);
     }
 
     let options = ConsumerOptions { isolation: selection.isolation(), ..ConsumerOptions::default() };
@@ -330,12 +363,12 @@ async fn alone(
     }
     consumer.set_ends(printer.ends.offsets());
     consumer.assign(&starts).await.tried(tried)?;
+    printer.report_gaps(&Gaps::of_logs(client, selection, &partitions).await?);
 
     tokio::pin!(stop);
     let mut silence = Silence::new(topics, printer.arguments);
     let silent_until = tokio::time::Instant::now() + Silence::PATIENCE;
     while !printer.is_done() {
-        printer.ends.unassign_stopped(&mut consumer);
         tokio::select! {
             batch = consumer.next_before_end() => {
                 let Some(batch) = batch.tried(tried)? else {
@@ -352,6 +385,29 @@ async fn alone(
     Ok(())
 }
 
+async fn print_history(
+    mut history: History<'_>,
+    printer: &mut Printer<'_>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), CliError> {
+    tokio::pin!(stop);
+    loop {
+        let added = tokio::select! {
+            added = printer.add_history(&mut history) => added,
+            () = &mut stop => Ok(false),
+        };
+        if !printer.write().await.and(added)? {
+            break;
+        }
+    }
+
+    if !printer.is_done() {
+        printer.report_blocked(history.blocked.clone());
+    }
+    printer.report_gaps(&history.into_gaps());
+    Ok(())
+}
+
 /// Prints the last `count` records below `ends`, and returns where each partition continues.
 async fn print_tail(
     client: &Client,
@@ -361,9 +417,9 @@ async fn print_tail(
     printer: &mut Printer<'_>,
 ) -> Result<Vec<(String, i32, StartAt)>, CliError> {
     let style = printer.arguments.style();
-    let to_line = |fetched: &FetchedBatch, _stored: &RecordView, record: &RecordView| {
+    let to_line = |fetched: &FetchedBatch, _stored: &RecordView, selected: &Selected| {
         let mut line = Vec::new();
-        write_record(&mut line, fetched, record, &style);
+        write_record(&mut line, fetched, &selected.record, &style);
         line
     };
 

@@ -44,6 +44,7 @@ pub use cluster::status::report as cluster_status;
 pub use command::{Command, run};
 pub use completions::answer_shell;
 pub use connection::{ConnectionArguments, client_config};
+pub use consume::archive::{ArchiveObject, ArchiveSource, ArchiveStore};
 pub use error::CliError;
 pub use kafka_tools::run_called_as;
 pub use output::{Rows, print, print_json};

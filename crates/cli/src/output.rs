@@ -23,6 +23,9 @@ pub(crate) enum Format {
     Table,
     /// JSON
     Json,
+    /// Only `topics stats` offers it.
+    #[value(skip)]
+    Csv,
 }
 
 /// Columns of a terminal that has room for whole times beside other cells.
@@ -31,14 +34,14 @@ const WIDE: u16 = 80;
 /// Rows under a heading each; columns of numbers are aligned to the right.
 #[derive(Clone, Debug)]
 pub struct Rows {
-    headings: Vec<&'static str>,
+    headings: Vec<String>,
     rows: Vec<Vec<String>>,
 }
 
 impl Rows {
     /// A table without rows.
-    pub fn new(headings: &[&'static str]) -> Rows {
-        Rows { headings: headings.to_vec(), rows: Vec::new() }
+    pub fn new(headings: &[&str]) -> Rows {
+        Rows { headings: headings.iter().copied().map(escaped).collect(), rows: Vec::new() }
     }
 
     /// Adds a row: a cell for each heading.

@@ -112,9 +112,9 @@ Examples:
       --digests audit_log.digests --expired-before 400d
       where a lifecycle rule deletes objects after 400 days
 
-Exit status: 0 every range matches the log or a digest, 5 something is different, 6 nothing is
-different but a range is unproven. Errors: 1 the cluster refused or the digests were not saved,
-2 wrong usage or digest file, 3 no connection, 4 the object store failed.";
+Exit status: 0 every range matches the log or a digest, or was compacted, 5 something is different,
+6 nothing is different but a range is unproven. Errors: 1 the cluster refused or the digests were
+not saved, 2 wrong usage or digest file, 3 no connection, 4 the object store failed.";
 
 const RESTORE_EXAMPLES: &str = "\
 Examples:

@@ -7,4 +7,5 @@ pub mod offline;
 mod platform;
 pub mod process;
 pub mod service;
+pub mod stored_archive;
 pub mod verify_archive;

@@ -13,6 +13,7 @@ use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, MetadataSource, OfflineError, RestoreOptions, RollbackPolicy};
 use stream_server::service::{Service, Writes, load_as_service};
+use stream_server::stored_archive::StoredArchive;
 use stream_server::verify_archive::{self, VerifyArguments};
 use stream_server::{help, process};
 
@@ -77,8 +78,24 @@ fn main() -> ExitCode {
         Command::Client(stream_cli::Command::Backup(BackupCommand::List(list))) if list.reads_store() => {
             list_backups(&list)
         }
-        Command::Client(command) => stream_cli::run(command, CommandLine::command()),
+        Command::Client(command) => run_client(command),
     }
+}
+
+/// Opens the object store for a command with `--archive`: only this crate can read a broker's configuration.
+fn run_client(mut command: stream_cli::Command) -> ExitCode {
+    if let Some(archive) = command.archive() {
+        let arguments =
+            Arguments { config_file: archive.config.clone(), set: archive.set.clone(), ..Arguments::default() };
+        let status = run_offline(&arguments, Writes::Nothing, |config| {
+            archive.store = Some(Box::new(StoredArchive::open(config)?));
+            Ok(())
+        });
+        if archive.store.is_none() {
+            return status;
+        }
+    }
+    stream_cli::run(command, CommandLine::command())
 }
 
 fn check_store(StoreCheckArguments { config, set, output }: StoreCheckArguments) -> ExitCode {

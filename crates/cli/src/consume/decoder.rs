@@ -46,13 +46,6 @@ pub(super) struct Json {
     pub(super) value: Option<Value>,
 }
 
-impl Json {
-    /// For [`Purpose::Fields`], with decimals as numbers.
-    pub(super) fn into_text(self) -> Bytes {
-        self.with_decimals.map_or(self.text, Bytes::from)
-    }
-}
-
 pub(super) struct Decoder<'a> {
     client: &'a Client,
     connection: &'a ConnectionArguments,
@@ -74,27 +67,14 @@ impl<'a> Decoder<'a> {
         header: Option<&[u8]>,
         purpose: Purpose,
     ) -> Result<Decoded, CliError> {
-        let (id, payload) = match unframe(bytes, header) {
-            (Named::Id(id), payload) if id > 0 => (SchemaId::Id(id), payload),
-            (Named::Guid(guid), payload) => (SchemaId::Guid(guid), payload),
-            // Big-endian numbers begin with zeros too.
-            (Named::Id(_) | Named::No, _) => return Ok(Decoded::Unframed),
-        };
+        let Some((id, payload)) = named_schema(bytes, header) else { return Ok(Decoded::Unframed) };
         if payload.starts_with(b"{")
             && let Some(value) = parse_json(payload)
         {
             return Ok(Decoded::Json(Json { text: bytes.slice_ref(payload), with_decimals: None, value: Some(value) }));
         }
 
-        if !self.schemas.contains_key(&id) {
-            let validator = Box::pin(self.load(id)).await?;
-            if self.schemas.len() == SCHEMAS_MAX {
-                self.schemas.clear();
-            }
-            self.schemas.insert(id, validator);
-        }
-
-        let validator = match &self.schemas[&id] {
+        let validator = match self.validator(id).await? {
             Ok(validator) => validator,
             Err(reason) => return Ok(Decoded::Failed(reason.clone())),
         };
@@ -109,6 +89,35 @@ impl<'a> Decoder<'a> {
         })
     }
 
+    /// Whether any JSON that these bytes can be shown as passes a test. False if they cannot be decoded.
+    pub(super) async fn has_form(
+        &mut self,
+        bytes: &[u8],
+        header: Option<&[u8]>,
+        is_match: impl Fn(&[u8]) -> bool,
+    ) -> Result<bool, CliError> {
+        let Some((id, payload)) = named_schema(bytes, header) else { return Ok(false) };
+        if payload.starts_with(b"{") && parse_json(payload).is_some() {
+            return Ok(is_match(payload));
+        }
+
+        let Ok(validator) = self.validator(id).await? else { return Ok(false) };
+        let payload = validator.with_message_indexes(payload, header);
+        Ok(validator.has_json_form(&payload, |json| is_match(json.as_bytes())))
+    }
+
+    /// The inner error says why the schema cannot be used.
+    async fn validator(&mut self, id: SchemaId) -> Result<&Result<Validator, String>, CliError> {
+        if !self.schemas.contains_key(&id) {
+            let validator = Box::pin(self.load(id)).await?;
+            if self.schemas.len() == SCHEMAS_MAX {
+                self.schemas.clear();
+            }
+            self.schemas.insert(id, validator);
+        }
+        Ok(&self.schemas[&id])
+    }
+
     async fn load(&mut self, id: SchemaId) -> Result<Result<Validator, String>, CliError> {
         let registry = match self.registry.take() {
             Some(registry) => registry,
@@ -121,5 +130,15 @@ impl<'a> Decoder<'a> {
         };
         let validator = parse_version(registry, &version).await?.and_then(|schema| schema.validator());
         Ok(validator.map_err(|error| format!("schema {id} cannot be used: {error}")))
+    }
+}
+
+/// The schema that a key or value names, and what that schema describes.
+fn named_schema<'a>(bytes: &'a [u8], header: Option<&[u8]>) -> Option<(SchemaId, &'a [u8])> {
+    match unframe(bytes, header) {
+        (Named::Id(id), payload) if id > 0 => Some((SchemaId::Id(id), payload)),
+        (Named::Guid(guid), payload) => Some((SchemaId::Guid(guid), payload)),
+        // Big-endian numbers begin with zeros too.
+        (Named::Id(_) | Named::No, _) => None,
     }
 }

@@ -1,9 +1,9 @@
-//! Selects records by key, by headers and by filters on the value, and decodes them for `--decode`.
+//! Applies the criteria of a selection, and decodes what they and the command need.
 
-use stream_admin::record::has_header;
+use stream_admin::selection::Criteria;
 use stream_client::{Client, FetchedBatch};
 use stream_codec::batch::RecordView;
-use stream_schema::{KEY_SCHEMA_HEADER, MissHint, RecordJson, VALUE_SCHEMA_HEADER, parse_json};
+use stream_schema::{FieldPath, KEY_SCHEMA_HEADER, MissHint, RecordJson, VALUE_SCHEMA_HEADER, parse_json};
 
 use super::decoder::{Decoded, Decoder, Json, Purpose};
 use super::selection::Selection;
@@ -14,13 +14,23 @@ use crate::output::escaped;
 /// Undecodable values that get a warning of their own.
 const WARNINGS_MAX: u64 = 5;
 
+/// A record that matches.
+pub(crate) struct Selected {
+    /// With its key and value as they are printed.
+    pub(crate) record: RecordView,
+    /// Its value, parsed once for the filters and the paths of [`Filter::for_fields`]. None if neither needs it, or it
+    /// is not JSON.
+    pub(crate) fields: Option<RecordJson>,
+}
+
 pub(crate) struct Filter<'a> {
     selection: &'a Selection,
+    criteria: Criteria,
     decoder: Decoder<'a>,
+    /// Whether values are decoded for printing.
     decodes_values: bool,
-    /// What the caller does with decoded values.
-    purpose: Purpose,
-    hint: MissHint,
+    /// What the caller reads from [`Selected::fields`].
+    paths: Vec<FieldPath>,
     undecodable: u64,
     not_json: u64,
     /// Whether any record has passed `--header`; none before the first record.
@@ -31,80 +41,91 @@ impl<'a> Filter<'a> {
     pub(crate) fn new(client: &'a Client, connection: &'a ConnectionArguments, selection: &'a Selection) -> Filter<'a> {
         Filter {
             selection,
+            criteria: selection.criteria(),
             decoder: Decoder::new(client, connection, selection.registry.as_deref()),
             decodes_values: selection.decode || selection.decimals,
-            purpose: Purpose::Printing { shows_decimals: selection.decimals },
-            hint: MissHint::default(),
+            paths: Vec::new(),
             undecodable: 0,
             not_json: 0,
             found_headers: None,
         }
     }
 
-    /// For a caller that prints no values. If it reads their fields, it gets them decoded, with decimals as numbers.
-    pub(crate) fn for_fields(self, reads_fields: bool) -> Filter<'a> {
-        Filter { decodes_values: reads_fields, purpose: Purpose::Fields, ..self }
+    /// For a caller that prints no values, and reads these paths of them.
+    pub(crate) fn for_fields(self, paths: Vec<FieldPath>) -> Filter<'a> {
+        Filter { decodes_values: false, paths, ..self }
     }
 
     /// The record after decoding; none if it does not match.
     pub(crate) async fn apply(
         &mut self,
         fetched: &FetchedBatch,
-        mut record: RecordView,
+        record: RecordView,
     ) -> Result<Option<RecordView>, CliError> {
-        let Selection { headers, wheres, .. } = self.selection;
-        if !headers.iter().all(|wanted| has_header(&record, wanted)) {
+        Ok(self.select(fetched, record).await?.map(|selected| selected.record))
+    }
+
+    /// None if the record does not match.
+    pub(crate) async fn select(
+        &mut self,
+        fetched: &FetchedBatch,
+        mut record: RecordView,
+    ) -> Result<Option<Selected>, CliError> {
+        if !self.criteria.times.contains(fetched.batch.timestamp_of(&record)) {
+            return Ok(None);
+        }
+        if !self.criteria.has_headers(&record) {
             self.found_headers = self.found_headers.or(Some(false));
             return Ok(None);
         }
         self.found_headers = Some(true);
 
-        if !self.apply_to_key(&mut record).await? {
+        if !self.apply_to_key(&mut record).await? || !self.has_text(&record).await? {
             return Ok(None);
         }
 
         let mut fields = None;
-        if !wheres.is_empty() {
-            let Some(mut json) = self.decode_value(fetched, &record, Purpose::Fields).await? else { return Ok(None) };
-            if !self.matches(&mut json) {
+        if !self.criteria.wheres.is_empty() || !self.paths.is_empty() {
+            let json = self.decode_value(fetched, &record, Purpose::Fields).await?;
+            fields = json.and_then(|json| self.matching_fields(json));
+            if fields.is_none() && !self.criteria.wheres.is_empty() {
                 return Ok(None);
             }
-            fields = Some(json);
         }
 
         if self.decodes_values {
-            let json = match (self.purpose, fields) {
-                (Purpose::Fields, Some(json)) => Some(json),
-                _ => self.decode_value(fetched, &record, self.purpose).await?,
-            };
-            record.value = json.map(Json::into_text).or(record.value);
+            let printing = Purpose::Printing { shows_decimals: self.selection.decimals };
+            let json = self.decode_value(fetched, &record, printing).await?;
+            record.value = json.map(|json| json.text).or(record.value);
         }
-        Ok(Some(record))
+        Ok(Some(Selected { record, fields }))
     }
 
     /// Decodes the key for `--decode`, and returns whether it passes `--key` in any of its forms.
     async fn apply_to_key(&mut self, record: &mut RecordView) -> Result<bool, CliError> {
-        let Selection { key: wanted, decode, decimals, .. } = self.selection;
-        let is_wanted = |key: &[u8]| wanted.as_ref().is_none_or(|wanted| wanted.as_bytes() == key);
-        let Some(raw) = record.key.clone() else { return Ok(wanted.is_none()) };
-        if !(*decode || *decimals) {
-            return Ok(is_wanted(&raw));
-        }
+        let Selection { decode, decimals, .. } = self.selection;
+        let is_stored_key = self.criteria.is_stored_key(record.key.as_deref());
+        let Some(raw) = record.key.clone().filter(|_| *decode || *decimals) else { return Ok(is_stored_key) };
 
         // A key is printed and counted as a whole, so two of different types must stay apart.
         let header = header(record, KEY_SCHEMA_HEADER);
         let printing = Purpose::Printing { shows_decimals: *decimals };
-        let Decoded::Json(json) = self.decoder.decode(&raw, header, printing).await? else {
-            return Ok(is_wanted(&raw));
-        };
-        let decoded = json.into_text();
+        let Decoded::Json(json) = self.decoder.decode(&raw, header, printing).await? else { return Ok(is_stored_key) };
 
-        let mut has_key = is_wanted(&raw) || is_wanted(&decoded);
-        if !has_key && let Decoded::Json(plain) = self.decoder.decode(&raw, header, Purpose::Fields).await? {
-            has_key = is_wanted(&plain.text) || plain.with_decimals == *wanted;
-        }
-        record.key = Some(decoded);
+        let has_key =
+            is_stored_key || self.decoder.has_form(&raw, header, |json| self.criteria.is_decoded_key(json)).await?;
+        record.key = Some(json.text);
         Ok(has_key)
+    }
+
+    async fn has_text(&mut self, record: &RecordView) -> Result<bool, CliError> {
+        if self.criteria.has_text(record.value.as_deref()) {
+            return Ok(true);
+        }
+
+        let Some(raw) = &record.value else { return Ok(false) };
+        let header = header(record, VALUE_SCHEMA_HEADER);
+        self.decoder.has_form(raw, header, |json| self.criteria.has_text(Some(json))).await
     }
 
     /// None for a tombstone, and with a warning for a value that cannot be decoded.
@@ -127,7 +148,7 @@ impl<'a> Filter<'a> {
 
     /// Resets the counts before the same records are read again.
     pub(crate) fn restart(&mut self) {
-        (self.hint, self.undecodable, self.not_json) = (MissHint::default(), 0, 0);
+        (self.criteria.misses, self.undecodable, self.not_json) = (MissHint::default(), 0, 0);
     }
 
     /// Reports on stderr what the output lacks, and why it is empty. `if_undecodable` says what the command has done
@@ -157,23 +178,24 @@ impl<'a> Filter<'a> {
                 self.not_json
             );
         }
-        if let Some(hint) = self.hint.text(wheres) {
+        if let Some(hint) = self.criteria.hint() {
             eprintln!("hanzo-stream: no record matched; {}", escaped(&hint));
         }
     }
 
-    fn matches(&mut self, json: &mut Json) -> bool {
-        let Some(value) = json.value.take().or_else(|| parse_json(&json.text)) else {
+    /// The only place that parses a value. None if it is not JSON, or does not pass `--where`.
+    fn matching_fields(&mut self, json: Json) -> Option<RecordJson> {
+        let Some(value) = json.value.or_else(|| parse_json(&json.text)) else {
             self.not_json += 1;
-            return false;
+            return None;
         };
 
-        let value = RecordJson::new(value, json.with_decimals.as_deref());
-        let is_match = self.selection.wheres.iter().all(|filter| filter.finds(&value));
-        if !is_match {
-            self.hint.observe(&self.selection.wheres, &value);
+        let mut fields = RecordJson::new(value, json.with_decimals.as_deref());
+        if !self.criteria.check_fields(&fields) {
+            return None;
         }
-        is_match
+        fields.keep_digits(&json.text, &self.paths);
+        Some(fields)
     }
 
     fn warn_undecodable(&mut self, fetched: &FetchedBatch, record: &RecordView, reason: &str) {

@@ -1,12 +1,13 @@
 //! The ranges, filters and decoding that `consume` and `topics stats` share.
 
 use clap::Args;
+use stream_admin::selection::{Criteria, TextSearch, TimeError, TimeRange, TimeTexts};
 use stream_client::{Isolation, wall_millis};
 use stream_schema::Where;
 
+use super::archive::ArchiveSource;
 use super::start::{Start, parse_start};
 use crate::error::CliError;
-use crate::time::parse_moment;
 
 /// Which records are read, and how they are decoded.
 #[derive(Debug, Args)]
@@ -20,7 +21,7 @@ pub(crate) struct Selection {
     /// Start each partition at an offset: a number, earliest (beginning, start), latest (end), or -N for N before the end
     #[arg(short, long, value_name = "OFFSET", value_parser = parse_start, allow_hyphen_values = true)]
     pub(crate) offset: Option<Start>,
-    /// Start with the first record at or after a time; '15m' is 15 minutes ago
+    /// Only records at or after a time; '15m' is 15 minutes ago
     #[arg(long, value_name = "TIME", conflicts_with = "offset")]
     pub(crate) at: Option<String>,
     /// Start with the last N records of all partitions together, the oldest first
@@ -32,6 +33,9 @@ pub(crate) struct Selection {
     /// Only records with this header, or with this value in it; may be repeated
     #[arg(long = "header", value_name = "NAME[=VALUE]", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) headers: Vec<String>,
+    /// Only records whose value contains this text, as it is stored or decoded, and also where JSON has escaped it
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) text: Option<String>,
     /// Only records whose value (JSON, Avro or Protobuf) has this path, or this value at the path (also !=, <, <=, >, >=); may be repeated
     #[arg(long = "where", value_name = "JSONPATH[=VALUE]")]
     pub(crate) wheres: Vec<Where>,
@@ -41,7 +45,10 @@ pub(crate) struct Selection {
     /// Stop at the end offsets that the partitions had at the start
     #[arg(short = 'e', long)]
     pub(crate) exit_at_end: bool,
-    /// Stop after the last record at or before a time, or at the current end
+    /// Only records before a time; reads to the current end, because records can arrive late
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["tail", "until"])]
+    pub(crate) before: Option<String>,
+    /// Like --before, but includes that millisecond; a date alone is refused
     #[arg(long, value_name = "TIME", conflicts_with = "tail")]
     pub(crate) until: Option<String>,
     /// Stop each partition after this offset, or at the current end
@@ -59,37 +66,60 @@ pub(crate) struct Selection {
     /// Also read the records of aborted and open transactions; --format json and --show mark them
     #[arg(long, conflicts_with = "read_committed")]
     pub(crate) read_uncommitted: bool,
+    #[command(flatten)]
+    pub(crate) source: ArchiveSource,
     /// The schema registry that decodes records [default: schema.registry.url of --command-config or --profile, then
     /// $HANZO_STREAM_REGISTRY, then the cluster's own, or http://localhost:8081 if it has none]
     #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url, help_heading = "Connection")]
     pub(crate) registry: Option<String>,
+    /// Of `at`, `before` and `until`, after [`Selection::resolve`].
+    #[arg(skip)]
+    pub(crate) times: TimeRange,
 }
 
 impl Selection {
+    /// Checks the ranges, and fixes the times: durations count back from one moment.
+    pub(crate) fn resolve(&mut self) -> Result<(), CliError> {
+        if matches!((self.offset, self.until_offset), (Some(Start::Offset(first)), Some(last)) if first > last) {
+            return Err(CliError::usage("--until-offset is lower than --offset: swap them"));
+        }
+
+        let texts =
+            TimeTexts { since: self.at.as_deref(), until: self.until.as_deref(), before: self.before.as_deref() };
+        self.times = TimeRange::parse(texts, wall_millis(), "--").map_err(|errors| {
+            let describe = |TimeError { field, reason }: &TimeError| {
+                format!("--{}: {reason}", if *field == "since" { "at" } else { *field })
+            };
+            CliError::usage(errors.iter().map(describe).collect::<Vec<_>>().join("; "))
+        })?;
+        Ok(())
+    }
+
+    pub(crate) fn criteria(&self) -> Criteria {
+        Criteria {
+            times: self.times,
+            headers: self.headers.clone(),
+            key: self.key.clone(),
+            text: self.text.as_deref().map(TextSearch::new),
+            wheres: self.wheres.clone(),
+            ..Criteria::default()
+        }
+    }
+
+    /// The first offset that `--until-offset` leaves out.
+    pub(crate) fn end_offset(&self) -> i64 {
+        self.until_offset.map_or(i64::MAX, |last| last.saturating_add(1))
+    }
+
     pub(crate) fn has_end(&self) -> bool {
-        self.exit_at_end || self.has_until()
+        self.exit_at_end || self.source.archive || self.has_until()
     }
 
     pub(crate) fn has_until(&self) -> bool {
-        self.until.is_some() || self.until_offset.is_some()
+        self.before.is_some() || self.until.is_some() || self.until_offset.is_some()
     }
 
     pub(crate) fn isolation(&self) -> Isolation {
         if self.read_uncommitted { Isolation::Marked } else { Isolation::ReadCommitted }
     }
-
-    /// The time of `--at`.
-    pub(crate) fn first_timestamp(&self) -> Result<Option<i64>, CliError> {
-        moment("--at", self.at.as_deref())
-    }
-
-    /// The time of `--until`.
-    pub(crate) fn last_timestamp(&self) -> Result<Option<i64>, CliError> {
-        moment("--until", self.until.as_deref())
-    }
-}
-
-fn moment(flag: &str, text: Option<&str>) -> Result<Option<i64>, CliError> {
-    let parsed = text.map(|text| parse_moment(text, wall_millis())).transpose();
-    parsed.map_err(|reason| CliError::usage(format!("{flag}: {reason}")))
 }

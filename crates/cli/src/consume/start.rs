@@ -41,7 +41,7 @@ pub(crate) async fn starts(
     partitions: &[Partition],
 ) -> Result<Vec<(String, i32, StartAt)>, CliError> {
     let everywhere = |start: StartAt| partitions.iter().map(|(topic, index)| (topic.clone(), *index, start)).collect();
-    if let Some(time) = selection.first_timestamp()? {
+    if let Some(time) = selection.times.since {
         return Ok(everywhere(StartAt::Time(time)));
     }
     Ok(match selection.offset {

@@ -6,7 +6,7 @@ use stream_admin::record::{offsets, records};
 use stream_client::{Client, Consumer, FetchedBatch, OffsetSpec, StartAt};
 use stream_codec::batch::RecordView;
 
-use super::filter::Filter;
+use super::filter::{Filter, Selected};
 use super::start::{Partition, before};
 use crate::error::{CliError, Tried};
 
@@ -23,7 +23,7 @@ pub(crate) async fn last<T>(
     ends: &BTreeMap<Partition, i64>,
     count: u64,
     filter: &mut Filter<'_>,
-    convert: impl Fn(&FetchedBatch, &RecordView, &RecordView) -> T,
+    convert: impl Fn(&FetchedBatch, &RecordView, &Selected) -> T,
 ) -> Result<Vec<T>, CliError> {
     let partitions: Vec<Partition> = ends.keys().cloned().collect();
     let count = usize::try_from(count).unwrap_or(usize::MAX);
@@ -48,7 +48,7 @@ async fn read<T>(
     ends: &BTreeMap<Partition, i64>,
     count: usize,
     filter: &mut Filter<'_>,
-    convert: &impl Fn(&FetchedBatch, &RecordView, &RecordView) -> T,
+    convert: &impl Fn(&FetchedBatch, &RecordView, &Selected) -> T,
 ) -> Result<BTreeMap<Place, T>, CliError> {
     let tried = || "reading the last records".to_owned();
     let mut found = BTreeMap::new();
@@ -65,9 +65,9 @@ async fn read<T>(
             if !(fetched.from_offset..end).contains(&offset) {
                 continue;
             }
-            let Some(decoded) = filter.apply(&fetched, record.clone()).await? else { continue };
+            let Some(selected) = filter.select(&fetched, record.clone()).await? else { continue };
             let place = (fetched.batch.timestamp_of(&record), partition.clone(), offset);
-            found.insert(place, convert(&fetched, &record, &decoded));
+            found.insert(place, convert(&fetched, &record, &selected));
             if found.len() > count {
                 found.pop_first();
             }

@@ -61,7 +61,7 @@ impl Sink {
     /// Prints an item in the form that was asked for.
     fn item(&mut self, line: &str, object: Value) -> Result<(), DumpError> {
         let written = match self.format {
-            Format::Table => writeln!(self.out, "{}", escaped_lines(line)),
+            Format::Table | Format::Csv => writeln!(self.out, "{}", escaped_lines(line)),
             Format::Json => writeln!(self.out, "{}", escaped_lines(&object.to_string())),
         };
         written.map_err(DumpError::Output)

@@ -36,7 +36,7 @@ pub enum TopicsCommand {
     Restore(restore::RestoreArguments),
     /// Show the earliest and latest offsets, or the offsets for a timestamp
     Offsets(offsets::OffsetsArguments),
-    /// Count the records and bytes of each partition, and of the largest groups by key, header, field or hour
+    /// Count the records and bytes of each partition, and of the largest groups by key, header, field or time
     Stats(Box<stats::StatsArguments>),
     /// Show the topic's latest schema validation failures
     Problems(problems::ProblemsArguments),

@@ -23,8 +23,10 @@ const DOWNLOADS_MAX: usize = 8;
 #[derive(Default)]
 pub(super) struct Outcome {
     pub(super) ranges: Vec<OffsetRange>,
-    /// Of the ranges that have no saved digest and no difference.
+    /// Of the ranges without a saved digest that match the log or were compacted.
     pub(super) digests: Vec<Digest>,
+    /// Of the unproven ranges.
+    pub(super) unproven_digests: Vec<Digest>,
     pub(super) bad_objects: Vec<BadObject>,
 }
 
@@ -218,7 +220,9 @@ impl<'a> Comparison<'a> {
             assert_eq!(saved.offsets, offsets, "a saved range is compared as a whole");
             self.saved = &self.saved[1..];
         } else if !matches!(verdict, Verdict::Different { .. }) {
-            self.outcome.digests.push(Digest {
+            let Outcome { digests, unproven_digests, .. } = &mut self.outcome;
+            let digests = if matches!(verdict, Verdict::Unproven(_)) { unproven_digests } else { digests };
+            digests.push(Digest {
                 offsets: offsets.clone(),
                 records: tally.records,
                 day: object.map(|object| object.day),

@@ -8,25 +8,25 @@ use stream_store_logic::archive::ArchivedPartition;
 
 use super::PartitionKey;
 
-pub(super) const DAY_MS: i64 = 86_400_000;
+pub(crate) const DAY_MS: i64 = 86_400_000;
 
 /// An object with a name that a broker writes.
 #[derive(Clone, Debug)]
-pub(super) struct Object {
-    pub(super) key: String,
-    pub(super) first_offset: i64,
+pub(crate) struct Object {
+    pub(crate) key: String,
+    pub(crate) first_offset: i64,
     /// The start of the day in its name (milliseconds since 1970). It has no record of a later day.
-    pub(super) day: i64,
+    pub(crate) day: i64,
 }
 
 /// An object that is a finding by itself.
-pub(super) struct BadObject {
-    pub(super) key: String,
-    pub(super) problem: String,
+pub(crate) struct BadObject {
+    pub(crate) key: String,
+    pub(crate) problem: String,
 }
 
 #[derive(Default)]
-pub(super) struct Listing {
+pub(crate) struct Listing {
     /// In the order of their offsets.
     objects: BTreeMap<PartitionKey, Vec<Object>>,
     /// Other keys that the manual's queries would read.
@@ -34,7 +34,7 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) async fn read(store: &Store, topic: &str) -> Result<Listing, StoreError> {
+    pub(crate) async fn read(store: &Store, topic: &str) -> Result<Listing, StoreError> {
         let mut listing = Listing::default();
         for listed in store.list(topic).await? {
             match parse(topic, &listed.key) {
@@ -51,19 +51,19 @@ impl Listing {
         Ok(listing)
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.objects.values().map(Vec::len).sum()
     }
 
-    pub(super) fn partitions(&self) -> impl Iterator<Item = PartitionKey> {
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionKey> {
         self.objects.keys().copied()
     }
 
-    pub(super) fn of(&self, partition: PartitionKey) -> &[Object] {
+    pub(crate) fn of(&self, partition: PartitionKey) -> &[Object] {
         self.objects.get(&partition).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn foreign(&self) -> Vec<BadObject> {
+    pub(crate) fn foreign(&self) -> Vec<BadObject> {
         let problem = "has a name that no broker writes";
         self.foreign_keys.iter().map(|key| BadObject { key: key.clone(), problem: problem.to_owned() }).collect()
     }

@@ -6,7 +6,7 @@
 mod comparison;
 mod digests;
 mod expired;
-mod listing;
+pub(crate) mod listing;
 mod log_reader;
 mod range;
 mod report;
@@ -18,7 +18,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 use stream_admin::AdminError;
+use stream_admin::dead_letters::{SourceRange, Unreplayed};
 use stream_admin::error::Tried;
+use stream_admin::selection::TimeRange;
 use stream_admin::time::parse_moment;
 use stream_cli::{ConnectionArguments, key_and_value};
 use stream_client::{Client, wall_millis};
@@ -27,6 +29,7 @@ use stream_store::{Store, StoreError};
 use stream_store_logic::archive::ArchivedPartition;
 use stream_types::{PartitionIndex, Uuid};
 
+use crate::stored_archive::StoredArchive;
 use comparison::Comparison;
 use digests::{Digest, DigestFile};
 use listing::Listing;
@@ -55,7 +58,7 @@ pub struct VerifyArguments {
     #[arg(long, value_name = "FILE")]
     digests: Option<PathBuf>,
 
-    /// Add digests of the ranges that match the log to that file, and create it if it is absent
+    /// Add digests of the ranges that match the log or were compacted to that file, and create it if it is absent
     #[arg(long, requires = "digests")]
     save: bool,
 
@@ -96,10 +99,7 @@ pub fn run(config: &ServerConfig, arguments: &VerifyArguments) -> ExitCode {
 }
 
 fn verify_and_save(config: &ServerConfig, arguments: &VerifyArguments) -> Result<ExitCode, VerifyError> {
-    let (Some(settings), Some(url)) = (&config.store, &config.archive_url) else {
-        return Err(AdminError::usage(crate::offline::NO_STORE).into());
-    };
-    let store = Store::open(settings.clone()).at(url);
+    let store = StoredArchive::open(config).map_err(|error| AdminError::usage(error.to_string()))?.into_store();
     let client = arguments.connection.client()?;
 
     let cluster = store.block_on(client.describe_cluster()).tried(|| "describing the cluster".to_owned())?;
@@ -151,7 +151,14 @@ async fn verify(
 
     let topic_id = topic.as_ref().map(|topic| topic.id);
     let declared = expired::by_partition(&arguments.expired_below, topic.as_ref())?;
-    let mut report = Report::new(name, store.url().to_string(), topic_id, listing.foreign());
+    let source = SourceRange {
+        topic: name,
+        configs: topic.as_ref().map(|topic| topic.configs.as_slice()).unwrap_or_default(),
+        partitions: &[],
+        times: TimeRange { since: arguments.expired_before, until: None },
+    };
+    let dead_letters = Unreplayed::of(client, source).await;
+    let mut report = Report::new(name, store.url().to_string(), topic_id, listing.foreign(), dead_letters);
     let mut new_digests = Vec::new();
     let bar = stream_cli::object_progress(listing.len() as u64);
     for key in keys {
@@ -168,8 +175,10 @@ async fn verify(
 
         let log = LogReader::new(client, &partition, state);
         let outcome = Comparison::new(log, saved, start).run(store, &partition, objects, || bar.inc(1)).await?;
-        let is_wanted = |digest: &Digest| arguments.accept_unproven || !digest.was_unproven;
-        new_digests.extend(outcome.digests.into_iter().filter(is_wanted).map(|digest| (key, digest)));
+        new_digests.extend(outcome.digests.into_iter().map(|digest| (key, digest)));
+        if arguments.accept_unproven {
+            new_digests.extend(outcome.unproven_digests.into_iter().map(|digest| (key, digest)));
+        }
         report.add(key, outcome.ranges, outcome.bad_objects);
     }
 

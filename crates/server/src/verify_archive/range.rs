@@ -15,6 +15,8 @@ pub(super) enum Verdict {
     Different {
         saved_records: Option<u64>,
     },
+    /// Compaction has removed some of its records, so their lines could not be compared. The others match the log.
+    Compacted,
     Unproven(Doubt),
     /// The user has declared it expired.
     Expired,
@@ -105,6 +107,7 @@ pub(super) fn decide(
             Verdict::MatchesDigest { was_unproven: saved.was_unproven }
         }
         (Some(doubt), _) => Verdict::Unproven(doubt),
+        (None, _) if tally.only_archived > 0 => Verdict::Compacted,
         (None, _) => Verdict::MatchesLog,
     }
 }
@@ -141,6 +144,7 @@ impl OffsetRange {
             Verdict::MatchesLog => "matches-log",
             Verdict::MatchesDigest { .. } => "matches-digest",
             Verdict::Different { .. } => "different",
+            Verdict::Compacted => "compacted",
             Verdict::Unproven(_) => "unproven",
             Verdict::Expired => "expired",
             Verdict::Pending => "pending",
@@ -152,7 +156,7 @@ impl OffsetRange {
         let only_archived = self.tally.only_archived;
         let gaps = gaps(&self.offsets, &self.tally);
         match self.verdict {
-            Verdict::MatchesLog if only_archived > 0 => format!("records compacted since: {only_archived}"),
+            Verdict::Compacted => format!("records compacted since, and not compared: {only_archived}"),
             Verdict::MatchesDigest { was_unproven: true } => "it was unproven when the digest was saved".to_owned(),
             Verdict::MatchesLog | Verdict::MatchesDigest { .. } | Verdict::Expired => String::new(),
             Verdict::Different { saved_records } => self.differences(saved_records),

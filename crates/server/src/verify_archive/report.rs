@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 use stream_admin::AdminError;
+use stream_admin::dead_letters::Unreplayed;
 use stream_admin::text::escaped;
 use stream_cli::{Rows, print, print_json};
 use stream_types::Uuid;
@@ -28,13 +29,20 @@ pub(super) struct Report {
     topic_id: Option<Uuid>,
     ranges: Vec<(PartitionKey, OffsetRange)>,
     bad_objects: Vec<BadObject>,
+    dead_letters: Unreplayed,
     /// The digest file, and how many digests were added to it.
     pub(super) saved: Option<(PathBuf, usize)>,
 }
 
 impl Report {
-    pub(super) fn new(topic: &str, url: String, topic_id: Option<Uuid>, bad_objects: Vec<BadObject>) -> Report {
-        Report { topic: topic.to_owned(), url, topic_id, ranges: Vec::new(), bad_objects, saved: None }
+    pub(super) fn new(
+        topic: &str,
+        url: String,
+        topic_id: Option<Uuid>,
+        bad_objects: Vec<BadObject>,
+        dead_letters: Unreplayed,
+    ) -> Report {
+        Report { topic: topic.to_owned(), url, topic_id, ranges: Vec::new(), bad_objects, dead_letters, saved: None }
     }
 
     pub(super) fn add(&mut self, partition: PartitionKey, ranges: Vec<OffsetRange>, bad_objects: Vec<BadObject>) {
@@ -70,6 +78,7 @@ impl Report {
         for BadObject { key, problem } in &self.bad_objects {
             lines.push(escaped(&format!("the object {key} {problem}")));
         }
+        lines.extend(self.dead_letters.note.iter().map(|note| format!("note: {note}")));
         if let Some((path, count)) = &self.saved {
             lines.push(format!("digests added to {}: {count}", path.display()));
         }
@@ -78,6 +87,12 @@ impl Report {
             Status::Complete if self.ranges.is_empty() => "is empty, like the topic",
             Status::Complete if self.ranges.iter().all(|(_, range)| range.verdict == Verdict::Expired) => {
                 "is declared expired, so nothing was compared"
+            }
+            Status::Complete if self.ranges.iter().any(|(_, range)| range.verdict == Verdict::Compacted) => {
+                "has no difference, but its compacted records could not be compared"
+            }
+            Status::Complete if self.dead_letters.count.is_some_and(|count| count > 0) => {
+                "has every record of the log, but not the dead letters"
             }
             Status::Complete => "is complete",
             Status::Different => "has DIFFERENCES",
@@ -138,6 +153,7 @@ impl Report {
             "status": status,
             "ranges": ranges,
             "bad_objects": bad_objects,
+            "unreplayed_dead_letters": self.dead_letters.count,
             "digests_added": self.saved.as_ref().map(|(_, count)| count),
         })
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use stream_admin::AdminError;
 use stream_admin::error::Tried;
 use stream_admin::record::offsets;
-use stream_client::{Client, ConfigResource, OffsetSpec};
+use stream_client::{Client, ConfigEntry, ConfigResource, OffsetSpec};
 use stream_metadata::config_def::topic_key;
 use stream_metadata::image::{ARCHIVE_GROUP_KEY, ARCHIVE_KEY};
 use stream_types::{ErrorCode, Uuid};
@@ -16,6 +16,7 @@ use super::PartitionKey;
 pub(super) struct TopicState {
     name: String,
     pub(super) id: Uuid,
+    pub(super) configs: Vec<ConfigEntry>,
     is_archived: bool,
     partitions: BTreeMap<i32, PartitionState>,
 }
@@ -59,7 +60,7 @@ impl TopicState {
             partitions.insert(partition.index, PartitionState { log: 0..0, is_compacted, progress });
         }
         let is_archived = value(ARCHIVE_KEY).is_some_and(|format| format != "off");
-        Ok(Some(TopicState { name: name.to_owned(), id: topic.id, is_archived, partitions }))
+        Ok(Some(TopicState { name: name.to_owned(), id: topic.id, configs, is_archived, partitions }))
     }
 
     pub(super) async fn read_offsets(&mut self, client: &Client) -> Result<(), AdminError> {
