@@ -123,6 +123,9 @@ COMMANDS = [
     "groups delete billing",
     "topics purge usage",
     "topics delete usage",
+    "topics create people --config cleanup.policy=compact",
+    "produce people --key-separator :",
+    "topics erase people --key a --yes",
 ]
 
 

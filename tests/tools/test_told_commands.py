@@ -74,7 +74,7 @@ PLACES = {
     "SUBJECT FILE": "new-value order.json", "SEGMENT": "data/payments-0/00000000000000000000.log",
 }  # fmt: skip
 TOPICS = {"orders": 4, "payments": 1, "usage": 1, "llm_usage": 2, "load": 4, "lat": 1, "copy": 8, "not_needed_any_more": 1}
-TOPICS |= {"debug_log": 1, "page_views": 1, "billing_events": 1, "broker_audit": 1}
+TOPICS |= {"debug_log": 1, "page_views": 1, "billing_events": 1, "broker_audit": 1, "customers": 1}
 # Subjects and their versions, in the order of their ids.
 SCHEMAS = {"common": ["common.proto"], "orders-value": ["order.json", "wider.json"], "llm_usage-value": ["llm_usage.json"]}
 FILES = {
@@ -157,7 +157,8 @@ class World:
         there = {topic["name"] for topic in json.loads(self._run("topics list --output json"))}
         for topic, partitions in TOPICS.items():
             if topic not in there:
-                self._run(f"topics create {topic} --partitions {partitions}")
+                policy = " --config cleanup.policy=compact" if topic == "customers" else ""
+                self._run(f"topics create {topic} --partitions {partitions}{policy}")
                 lines = [json.dumps({"key": str(n), "value": {"team_id": 7, "items": [{"price": 5}]}}) for n in range(120)]
                 self._run(f"produce {topic} --format json", "\n".join(lines))
         groups = {group["group"] for group in json.loads(self._run("groups list --output json"))}

@@ -3,6 +3,7 @@
 pub mod checklist;
 pub mod csv;
 pub mod dead_letters;
+pub mod erase;
 pub mod error;
 pub mod figure;
 pub mod hold_change;

@@ -52,6 +52,7 @@ pub use admin::describe_log_dirs::{LogDir, LogDirReplica};
 pub use admin::describe_quorum::{Quorum, QuorumReplica};
 pub use admin::describe_topic_partitions::{DescribedTopic, EligibleReplicas};
 pub use admin::elect_leaders::{Election, ElectionResult};
+pub use admin::erase_key::{EraseObstacle, EraseRequest, EraseResponse, EraseStep, ReplicaErasure};
 pub use admin::group_positions::{GroupPosition, PositionsByGroup};
 pub use admin::health::Finding;
 pub use admin::in_flight::GroupBacklog;

@@ -47,10 +47,10 @@ pub enum Permission {
     DescribeGroup,
     /// Describe on the topic that the content names.
     DescribeTopic,
-    /// Describe on the topics that the request covers, which its handler checks.
-    DescribeTopics,
     /// Read on the topics that the request covers, which its handler checks.
     ReadTopics,
+    /// It depends on the request, and its handler checks it.
+    ByHandler,
 }
 
 /// Whether client quotas count a kind.
@@ -207,6 +207,10 @@ kinds! {
     96 TopicHolds: Broker, DescribeTopic, Apply;
     /// What a group holds of the topics that name it. The request has the group's id.
     97 GroupHolds: Broker, DescribeGroup, Apply;
+    /// A step of `topics erase`, on the receiver's replicas of a topic.
+    98 EraseKey: Broker, ByHandler, Apply;
+    /// Whether the sender may describe every transactional id, and so can tell that a transaction is hanging.
+    99 SeesAllTransactions: Broker, ByHandler, Apply;
     /// The names of the users whose passwords are in a broker's configuration.
     100 DeclaredUsers: Broker, DescribeCluster, Apply;
     /// Which stored SCRAM credentials equal the passwords in a broker's configuration.
@@ -220,9 +224,9 @@ kinds! {
     /// Whether stored SCRAM credentials are of the sender's passwords. It tests guesses, so it needs the right to replace them.
     107 ComparePasswords: Broker, AlterCluster, Apply;
     /// What another retention would delete of some partitions, and when, for their leader.
-    108 ForecastRetention: Any, DescribeTopics, Apply;
+    108 ForecastRetention: Any, ByHandler, Apply;
     /// Whether subjects have a schema to validate with.
-    109 HaveSchemas: Broker, DescribeTopics, Apply;
+    109 HaveSchemas: Broker, ByHandler, Apply;
     /// Starts, promotes or demotes mirror topics, for the mirror coordinator.
     110 MirrorChange: Broker, AlterCluster, Apply;
     /// The state of all mirrors, for the mirror coordinator.

@@ -41,6 +41,7 @@ use crate::security::forwarding::Forwarding;
 use crate::security::quotas::ClientQuotas;
 use crate::storage::disk_watch::DiskWatch;
 use crate::storage::partitions::{Partition, Workers};
+use crate::storage::requested_compactions::RequestedCompactions;
 use crate::tasks::LazyRuntime;
 use crate::telemetry::clients::Clients;
 use crate::telemetry::history::History;
@@ -62,6 +63,7 @@ pub(crate) struct Broker {
     pub(crate) workers: Workers,
     pub(crate) replication: Replication,
     pub(crate) disk_watch: Arc<DiskWatch>,
+    pub(crate) requested_compactions: RequestedCompactions,
     pub(crate) fetch_sessions: FetchSessions,
     /// See `handlers/long`.
     pub(crate) long_requests: LazyRuntime,

@@ -43,6 +43,8 @@ pub(crate) struct Permits {
     pub(crate) refills: PermitPool,
     /// Damaged logs that are surveyed or filled. Each holds one response in memory.
     pub(crate) repairs: PermitPool,
+    /// For the requests of `topics erase`, which read whole logs.
+    pub(crate) erasures: PermitPool,
     /// Keeps the console from setting a throttle while it is still removing the previous one.
     pub(crate) throttle_changes: PermitPool,
 }
@@ -66,6 +68,7 @@ impl Permits {
             backup_listings: pool(2),
             mirror_status: pool(8),
             mirror_verify: pool(4),
+            erasures: pool(4),
             refills: pool(4),
             repairs: pool(4),
             throttle_changes: pool(1),

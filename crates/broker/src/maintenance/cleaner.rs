@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use stream_client::EraseObstacle;
 use stream_disk::throttle::in_background;
 use stream_host::spawn_thread;
 use stream_log::{Compacted, CompactionError, CompactionPlan, LogError};
@@ -31,14 +32,16 @@ const KEY_BYTES_DEFAULT: i64 = 128 * 1024 * 1024;
 /// Of the memory that the broker may use, the part that keys may take. With more, a large answer would wait for a compaction.
 const KEY_MEMORY_PART: u64 = OTHERS_PART as u64;
 
-/// The running cleaner.
+/// The running cleaner. Once this is dropped, the thread ends after its current round.
 #[derive(Debug)]
-pub(super) struct Cleaner;
+pub(super) struct Cleaner {
+    signal: Arc<StopSignal>,
+}
 
 impl Cleaner {
-    /// Starts the thread; it ends when `signal` says so and its current compaction is done.
-    pub(super) fn start(broker: &Arc<Broker>, signal: &Arc<StopSignal>) -> io::Result<Cleaner> {
-        let signal = Arc::clone(signal);
+    pub(super) fn start(broker: &Arc<Broker>) -> io::Result<Cleaner> {
+        let cleaner = Cleaner { signal: Arc::default() };
+        let signal = Arc::clone(&cleaner.signal);
         let last = broker.clock.now();
         let mut work = Work {
             broker: Arc::clone(broker),
@@ -53,7 +56,18 @@ impl Cleaner {
                 wait = work.backoff();
             }
         })?;
-        Ok(Cleaner)
+        Ok(cleaner)
+    }
+
+    /// Begins the next round without waiting for `log.cleaner.backoff.ms`.
+    pub(super) fn wake(&self) {
+        self.signal.wake();
+    }
+}
+
+impl Drop for Cleaner {
+    fn drop(&mut self) {
+        self.signal.stop();
     }
 }
 
@@ -107,8 +121,21 @@ impl Work {
         (now.monotonic >= self.wall_trusted_from).then_some(now.wall)
     }
 
+    /// Those for which an erasure waits come first.
+    fn partitions_in_order(&self) -> Vec<Arc<Partition>> {
+        let (broker, requests) = (&self.broker, &self.broker.requested_compactions);
+        requests.prune(|(topic_id, index)| {
+            let partition = broker.partitions.get(topic_id, index)?;
+            Some(broker.log_dirs.first_dirty(&partition).max(partition.reader()?.log_start()))
+        });
+
+        let mut partitions = broker.partitions.all();
+        partitions.sort_by_cached_key(|partition| requests.get((partition.topic_id, partition.id.partition)).is_none());
+        partitions
+    }
+
     fn clean_all(&mut self) {
-        for partition in self.broker.partitions.all() {
+        for partition in self.partitions_in_order() {
             if self.number("log.cleaner.threads", 1) == 0 || self.broker.image().is_deletion_suspended() {
                 return;
             }
@@ -121,7 +148,12 @@ impl Work {
             if self.uncleanable.contains(&key) || self.broker.store.backups.delays_compaction(id) {
                 continue;
             }
-            match self.clean(&partition) {
+            let outcome = self.clean(&partition);
+            if outcome.is_err() {
+                let failure = EraseObstacle::Other("its compaction has failed; the broker's log has the cause".into());
+                self.broker.requested_compactions.set_obstacle(key, Some((Offset::ZERO, failure)));
+            }
+            match outcome {
                 Ok(Outcome::NothingToDo) => {}
                 Ok(Outcome::Compacted(done)) => tracing::info!(
                     partition = %partition.id,
@@ -163,13 +195,19 @@ impl Work {
             // What nobody writes to any more would wait for ever.
             on_log(partition, move |log| log.roll_if_due(now)).transpose()?;
         }
+        let key = (partition.topic_id, partition.id.partition);
+        if let Some(requested) = self.broker.requested_compactions.get(key) {
+            let (end, now) = (requested.highest_end, self.broker.clock.wall());
+            on_log(partition, move |log| log.roll_below(end, now)).transpose()?;
+        }
+
         let first_dirty = self.broker.log_dirs.first_dirty(partition);
         let Some(Some(mut plan)) = on_log(partition, move |log| log.plan_compaction(first_dirty)) else {
             return Ok(Outcome::NothingToDo);
         };
         plan.keep_tombstones_from(partition.tombstone_removal_limit(self.broker.clock.monotonic()));
         let archive_limit = self.broker.image().archive_limit(&partition.id.topic, partition.id.partition);
-        let outcome = match is_wanted(&topic, &mut plan, wall, archive_limit) {
+        let outcome = match self.is_wanted(key, &topic, &mut plan, wall, archive_limit) {
             Ok(true) => self.run(partition, &plan),
             Ok(false) => {
                 abandon(partition);
@@ -186,6 +224,47 @@ impl Work {
                 Ok(Outcome::NothingToDo)
             }
             outcome => outcome,
+        }
+    }
+
+    /// Takes out of the plan what is too young or not archived, and says whether the rest is worth a compaction. Without a wall clock,
+    /// nothing is known to be old.
+    fn is_wanted(
+        &self,
+        key: (Uuid, PartitionIndex),
+        topic: &TopicConfig,
+        plan: &mut CompactionPlan,
+        wall: Option<WallMillis>,
+        archive_limit: Option<Offset>,
+    ) -> Result<bool, CompactionError> {
+        let requests = &self.broker.requested_compactions;
+        if archive_limit.is_some_and(|limit| !plan.leave_from(limit)) {
+            return Ok(false);
+        }
+
+        let ago = |lag_ms: i64| wall.map(|now| WallMillis(now.0.saturating_sub(lag_ms)));
+        let end_without_lag = plan.end();
+        let mut has_old_records = true;
+        if topic.min_compaction_lag_ms > 0 && !planted::is("young-records-are-compacted") {
+            has_old_records = match ago(topic.min_compaction_lag_ms) {
+                Some(latest) => plan.leave_later_than(latest)?,
+                None => false,
+            };
+        }
+        let young_from = if has_old_records { plan.end() } else { Offset::ZERO };
+        let is_held_by_lag = young_from < end_without_lag;
+        requests.set_obstacle(key, is_held_by_lag.then_some((young_from, EraseObstacle::MinCompactionLag)));
+        if !has_old_records {
+            return Ok(false);
+        }
+
+        let is_requested = requests.get(key).is_some_and(|requested| plan.end() >= requested.lowest_end);
+        if is_requested || plan.dirty_ratio() >= topic.min_cleanable_dirty_ratio {
+            return Ok(true);
+        }
+        match ago(topic.max_compaction_lag_ms) {
+            Some(earliest) if topic.max_compaction_lag_ms < i64::MAX => plan.has_earlier_than(earliest),
+            _ => Ok(false),
         }
     }
 
@@ -209,33 +288,6 @@ impl Work {
             Ok(Outcome::Compacted(compacted))
         });
         applied.unwrap_or(Ok(Outcome::NothingToDo))
-    }
-}
-
-/// Takes out of the plan what is too young or not archived, and says whether the rest is worth a compaction. Without a wall clock, nothing is
-/// known to be old.
-fn is_wanted(
-    topic: &TopicConfig,
-    plan: &mut CompactionPlan,
-    wall: Option<WallMillis>,
-    archive_limit: Option<Offset>,
-) -> Result<bool, CompactionError> {
-    if archive_limit.is_some_and(|limit| !plan.leave_from(limit)) {
-        return Ok(false);
-    }
-    let ago = |lag_ms: i64| wall.map(|now| WallMillis(now.0.saturating_sub(lag_ms)));
-    if topic.min_compaction_lag_ms > 0 && !planted::is("young-records-are-compacted") {
-        let Some(latest) = ago(topic.min_compaction_lag_ms) else { return Ok(false) };
-        if !plan.leave_later_than(latest)? {
-            return Ok(false);
-        }
-    }
-    if plan.dirty_ratio() >= topic.min_cleanable_dirty_ratio {
-        return Ok(true);
-    }
-    match ago(topic.max_compaction_lag_ms) {
-        Some(earliest) if topic.max_compaction_lag_ms < i64::MAX => plan.has_earlier_than(earliest),
-        _ => Ok(false),
     }
 }
 

@@ -32,22 +32,35 @@ const OPENED_AT_ONCE: usize = 256;
 /// Tells a background thread to stop, and wakes it.
 #[derive(Debug, Default)]
 pub(super) struct StopSignal {
-    stopping: Mutex<bool>,
+    state: Mutex<SignalState>,
     told: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct SignalState {
+    is_stopping: bool,
+    is_woken: bool,
 }
 
 impl StopSignal {
     /// Waits for `wait` or until told to stop; whether it is to go on.
     pub(super) fn goes_on_after(&self, wait: Duration) -> bool {
-        let mut stopping = self.stopping.lock();
-        if !*stopping {
-            self.told.wait_for(&mut stopping, wait);
+        let mut state = self.state.lock();
+        if !state.is_stopping && !state.is_woken {
+            self.told.wait_for(&mut state, wait);
         }
-        !*stopping
+        state.is_woken = false;
+        !state.is_stopping
     }
 
-    fn stop(&self) {
-        *self.stopping.lock() = true;
+    /// Ends the current wait, or else the next one. For a signal that only one thread waits for.
+    pub(super) fn wake(&self) {
+        self.state.lock().is_woken = true;
+        self.told.notify_all();
+    }
+
+    pub(super) fn stop(&self) {
+        self.state.lock().is_stopping = true;
         self.told.notify_all();
     }
 }
@@ -125,6 +138,11 @@ impl Maintainer {
                         if self.broker.retention_groups.is_check_urgent() | self.broker.store.scrub.take_progress() {
                             schedule.hasten(Task::Retention, clock.monotonic(), Duration::ZERO);
                         }
+                        if self.broker.requested_compactions.take_news()
+                            && let Some(cleaner) = self.started_cleaner()
+                        {
+                            cleaner.wake();
+                        }
                         self.expire_ids();
                         self.broker.memory.budget().maintain_producers(clock.now());
                     }
@@ -194,12 +212,20 @@ impl Maintainer {
         });
         self.log_indexes.resize(index_bytes);
 
-        if wants_cleaner && self.broker.config.log.cleaner_enable && self.cleaner.is_none() {
-            match Cleaner::start(&self.broker, &self.signal) {
+        if wants_cleaner {
+            self.started_cleaner();
+        }
+    }
+
+    /// Starts the cleaner, unless it runs or is disabled.
+    fn started_cleaner(&mut self) -> Option<&Cleaner> {
+        if self.broker.config.log.cleaner_enable && self.cleaner.is_none() {
+            match Cleaner::start(&self.broker) {
                 Ok(cleaner) => self.cleaner = Some(cleaner),
                 Err(error) => tracing::error!("cannot start the compaction thread: {error}"),
             }
         }
+        self.cleaner.as_ref()
     }
 
     /// Bounds what the next start has to read after a crash, where no acknowledgement does it.

@@ -227,6 +227,7 @@ fn assemble(
         joining_nodes: Default::default(),
         history: History::new(clock.wall()),
         pending_letters: Default::default(),
+        requested_compactions: Default::default(),
         clients: Clients::new(clock),
     };
     Ok((Arc::new(broker), to_review))

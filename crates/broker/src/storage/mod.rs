@@ -3,4 +3,5 @@
 pub mod data_dir;
 pub(crate) mod disk_watch;
 pub(crate) mod partitions;
+pub(crate) mod requested_compactions;
 mod sync_lag;

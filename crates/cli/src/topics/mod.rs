@@ -4,6 +4,7 @@ mod alter;
 mod create;
 mod delete;
 mod describe;
+mod erase;
 mod list;
 pub(crate) mod names;
 mod offsets;
@@ -30,8 +31,10 @@ pub enum TopicsCommand {
     Alter(alter::AlterArguments),
     /// Delete topics and their records
     Delete(delete::DeleteArguments),
-    /// Delete all records of a topic, and keep the topic
+    /// Delete all records of a topic, or those before a time, and keep the topic
     Purge(purge::PurgeArguments),
+    /// Erase a key from a compacted topic, and confirm that no replica serves its values
+    Erase(erase::EraseArguments),
     /// Bring back a deleted topic, or records that a purge or retention has deleted
     Restore(restore::RestoreArguments),
     /// Show the earliest and latest offsets, or the offsets for a timestamp
@@ -50,6 +53,7 @@ pub(crate) async fn run(command: TopicsCommand) -> Result<(), CliError> {
         TopicsCommand::Alter(arguments) => alter::run(arguments).await,
         TopicsCommand::Delete(arguments) => delete::run(arguments).await,
         TopicsCommand::Purge(arguments) => purge::run(arguments).await,
+        TopicsCommand::Erase(arguments) => erase::run(arguments).await,
         TopicsCommand::Restore(arguments) => restore::run(arguments).await,
         TopicsCommand::Offsets(arguments) => offsets::run(arguments).await,
         TopicsCommand::Stats(arguments) => stats::run(*arguments).await,

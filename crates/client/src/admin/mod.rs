@@ -24,6 +24,7 @@ pub(crate) mod describe_log_dirs;
 pub(crate) mod describe_quorum;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod elect_leaders;
+pub(crate) mod erase_key;
 pub(crate) mod find_coordinator;
 pub(crate) mod group_positions;
 pub(crate) mod health;

@@ -104,6 +104,11 @@ impl Log {
         Ok(is_due)
     }
 
+    /// Rolls the active segment if it has records below `end`, so that they can be compacted.
+    pub fn roll_below(&mut self, end: Offset, now: WallMillis) -> Result<(), LogError> {
+        if self.active.segment.base_offset < end { self.roll_now(now) } else { Ok(()) }
+    }
+
     /// Rolls the active segment, unless it is empty.
     pub fn roll_now(&mut self, now: WallMillis) -> Result<(), LogError> {
         self.check_online()?;

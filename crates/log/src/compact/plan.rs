@@ -51,6 +51,11 @@ impl CompactionPlan {
         self.dirty_bytes as f64 / (self.clean_bytes + self.dirty_bytes).max(1) as f64
     }
 
+    /// The offset after the last segment that takes part.
+    pub fn end(&self) -> Offset {
+        self.end
+    }
+
     /// Keeps the tombstones at and after `offset`, however old they are.
     pub fn keep_tombstones_from(&mut self, offset: Offset) {
         self.removal_limit = self.removal_limit.min(offset);
@@ -113,6 +118,14 @@ impl CompactionPlan {
     /// The index of the segment in which something is not compacted.
     fn first_dirty_segment(&self) -> usize {
         self.segments.partition_point(|segment| segment.base_offset <= self.first_dirty).saturating_sub(1)
+    }
+}
+
+impl LogReader {
+    /// The offset after the segment that has `offset`; `None` if that is the active segment, which no compaction takes.
+    pub fn closed_segment_end(&self, offset: Offset) -> Option<Offset> {
+        let view = self.view.read();
+        view.segments.get(view.segment_index(offset) + 1).map(|next| next.base_offset)
     }
 }
 

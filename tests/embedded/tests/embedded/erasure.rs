@@ -123,7 +123,7 @@ fn a_damaged_object_is_replaced_from_the_logs_instead_of_being_copied() {
     });
 }
 
-/// The manual's way to erase a person from a compacted topic. An idle log keeps the tombstone itself.
+/// An application's own tombstone. An idle log keeps the tombstone itself.
 #[test]
 fn a_tombstone_erases_its_key_from_the_backups_of_an_idle_broker() {
     on_virtual_host(async || {

@@ -14,6 +14,7 @@ mod derived_state;
 mod divergence;
 mod durability;
 mod elections;
+mod erase_key;
 mod erasure;
 mod failed_fsync;
 mod failed_open;

@@ -9,6 +9,7 @@
 mod backup;
 mod command_line;
 mod dead_letters;
+mod erase_key;
 mod holds;
 mod mirror;
 mod passwords;
@@ -25,7 +26,7 @@ mod share_state;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_rpc::{Content, NodeRequest};
+use stream_rpc::{Content, NodeRequest, to_json};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse, Permission, ServedOn};
@@ -76,7 +77,7 @@ fn admit(broker: &Broker, session: &Session, body: &NodeMessageRequest) -> Resul
             let topic = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Topic, topic), ErrorCode::TopicAuthorizationFailed)
         }
-        Permission::DescribeTopics | Permission::ReadTopics => (true, ErrorCode::TopicAuthorizationFailed),
+        Permission::ReadTopics | Permission::ByHandler => (true, ErrorCode::TopicAuthorizationFailed),
         Permission::DescribeGroup => {
             let group = command_line::resource_name(&body.content)?;
             (broker.may(session, Operation::Describe, ResourceType::Group, group), ErrorCode::GroupAuthorizationFailed)
@@ -156,7 +157,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     }
 }
 
-/// The kinds about groups, their positions, transactions, mirrors, the store, restored topics, dead letters and previews.
+/// The kinds about groups, their positions, transactions, mirrors, the store, restored topics, erasures, dead letters and previews.
 fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     match kind {
         MessageKind::ShareState => share_state::operate(&broker, request, content),
@@ -202,6 +203,11 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         }),
         MessageKind::ForecastRetention => retention_forecast::handle(broker, request, content),
         MessageKind::HaveSchemas => command_line::have_schemas(broker, request, content),
+        MessageKind::EraseKey => erase_key::handle(broker, request, &content),
+        MessageKind::SeesAllTransactions => {
+            let sees_all = broker.would_show_every(&request.session, ResourceType::TransactionalId);
+            request.ready(&response(Ok(to_json(&sees_all))))
+        }
         MessageKind::StampRules => request.ready(&response(dead_letters::stamp_rules(&broker, &content))),
         MessageKind::AuthorizeWriters => dead_letters::authorize_writers(broker, request, content),
         MessageKind::TakePlan => serve(request, content, |take: TakePlanRequest| async move {

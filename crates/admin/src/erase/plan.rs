@@ -1,0 +1,233 @@
+//! Where a key is, and which tombstones are missing. Producers hash keys differently, so every partition is read.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use stream_client::{Client, ClientError, FetchedBatch, OffsetSpec, Topic};
+use stream_codec::batch::{RecordHeader, RecordView};
+
+use super::blocker::{ARCHIVE, Blocker, min_compaction_lag, open_transaction};
+use super::replicas::{self, Search};
+use super::settings::Settings;
+use crate::error::{AdminError, Tried, short_reason};
+use crate::purge::holds_cluster_state;
+use crate::record::records;
+
+const READ_BYTES: usize = 4 << 20;
+const READ_ONLY: &str =
+    "the topic is a read-only mirror, or is being restored; erase the key where it is written first";
+
+/// What an erasure will do.
+#[derive(Debug)]
+pub struct ErasePlan {
+    /// As it was at the preview.
+    pub topic: Topic,
+    /// The partitions that have a value or a tombstone of the key.
+    pub partitions: BTreeMap<i32, PartitionPlan>,
+    /// What is likely to keep the erasure from completing.
+    pub expected_blockers: Vec<Blocker>,
+    pub(super) settings: Settings,
+    /// The forms in which the key is stored. Compaction compares bytes, so each needs a tombstone of its own.
+    pub(super) forms: Vec<KeyForm>,
+    /// The partitions that cannot get a tombstone, or whose leader could not be read.
+    pub(super) unwritable: Vec<Blocker>,
+}
+
+/// What one partition has of the key.
+#[derive(Debug, Default)]
+pub struct PartitionPlan {
+    /// The records with a value, on the replica that has the most.
+    pub values: u64,
+    /// By the position of the key's form.
+    last_values: BTreeMap<usize, i64>,
+    /// Only the leader's committed ones count: any other may still be aborted or truncated.
+    last_tombstones: BTreeMap<usize, i64>,
+}
+
+#[derive(Debug)]
+pub(super) struct KeyForm {
+    pub(super) bytes: Bytes,
+    /// For its tombstone.
+    pub(super) headers: Vec<RecordHeader>,
+}
+
+impl PartitionPlan {
+    /// How many tombstones have to be written.
+    pub fn tombstone_count(&self) -> usize {
+        self.forms_without_tombstone().count()
+    }
+
+    /// An existing tombstone is not repeated, or each run would restart `min.compaction.lag.ms` and the wait for the archive.
+    pub(super) fn forms_without_tombstone(&self) -> impl Iterator<Item = usize> {
+        let is_live =
+            move |(form, value): &(&usize, &i64)| self.last_tombstones.get(*form).is_none_or(|last| last < *value);
+        self.last_values.iter().filter(is_live).map(|(form, _)| *form)
+    }
+
+    /// The offset after the existing tombstones.
+    pub(super) fn tombstones_end(&self) -> i64 {
+        self.last_tombstones.values().max().map_or(0, |last| last + 1)
+    }
+}
+
+impl ErasePlan {
+    /// Searches the topic. `select` says whether a record has the key, and returns the headers without which a consumer could not decode
+    /// that key. A record whose key has exactly the bytes of `key` has to pass it.
+    ///
+    /// # Errors
+    /// When the topic is internal or not compacted, or cannot be read.
+    pub async fn of(
+        client: &Client,
+        name: &str,
+        key: &[u8],
+        mut select: impl AsyncFnMut(&FetchedBatch, RecordView) -> Result<Option<Vec<RecordHeader>>, AdminError>,
+    ) -> Result<ErasePlan, AdminError> {
+        let tried = || format!("erasing a key from topic '{name}'");
+        let topic = client.topic(name).await.tried(tried)?;
+        if topic.is_internal || holds_cluster_state(name) {
+            return Err(AdminError::refused(
+                tried(),
+                "it is internal; delete the group, the user or the subject instead",
+            ));
+        }
+        let settings = Settings::of(client, name).await?;
+        if let Some(alternatives) = settings.alternatives(name) {
+            return Err(AdminError::refused(tried(), alternatives));
+        }
+
+        let indexes: Vec<i32> = topic.partitions.iter().map(|partition| partition.index).collect();
+        let starts = client.list_offsets_online(name, &indexes, OffsetSpec::Earliest).await.tried(tried)?;
+        let ends = client.list_offsets_online(name, &indexes, OffsetSpec::Latest).await.tried(tried)?;
+        let offline = |(index, error): (&i32, &ClientError)| {
+            Blocker::of_partition(*index, format!("the partition is offline ({})", short_reason(error)))
+        };
+        let mut plan = ErasePlan {
+            topic,
+            partitions: BTreeMap::new(),
+            expected_blockers: Vec::new(),
+            settings,
+            forms: vec![KeyForm { bytes: Bytes::copy_from_slice(key), headers: Vec::new() }],
+            unwritable: ends.offline.iter().map(offline).collect(),
+        };
+        for (index, end) in &ends.found {
+            let start = starts.found.get(index).map_or(0, |start| start.offset);
+            Box::pin(plan.read_leader(client, *index, start..end.offset, &mut select)).await?;
+        }
+
+        let search = replicas::search(client, &plan.topic, &plan.keys()).await?;
+        plan.add_replicas(&search);
+        plan.expect_waits(client).await;
+        Ok(plan)
+    }
+
+    /// The records with a value, in all partitions.
+    pub fn values(&self) -> u64 {
+        self.partitions.values().map(|partition| partition.values).sum()
+    }
+
+    pub(super) fn keys(&self) -> Vec<Vec<u8>> {
+        self.forms.iter().map(|form| form.bytes.to_vec()).collect()
+    }
+
+    /// Aborted records and those of open transactions count as values, because `read_uncommitted` consumers get them.
+    async fn read_leader(
+        &mut self,
+        client: &Client,
+        partition: i32,
+        offsets: Range<i64>,
+        select: &mut impl AsyncFnMut(&FetchedBatch, RecordView) -> Result<Option<Vec<RecordHeader>>, AdminError>,
+    ) -> Result<(), AdminError> {
+        let name = self.topic.name.clone();
+        let mut from_offset = offsets.start;
+        while from_offset < offsets.end {
+            let read = client.read_batches(&name, partition, from_offset..offsets.end, READ_BYTES).await;
+            let read = read.tried(|| format!("searching topic '{name}' for the key"))?;
+            for batch in read.batches {
+                let (batch, transaction) = (batch.batch, batch.transaction);
+                let fetched = FetchedBatch { topic: name.clone(), partition, from_offset, batch, transaction };
+                for record in records(&fetched)? {
+                    let record = record?;
+                    let (offset, has_value) = (fetched.batch.offset_of(&record).get(), record.value.is_some());
+                    let Some(key) = record.key.clone() else { continue };
+                    if offset < from_offset {
+                        continue;
+                    }
+                    let Some(headers) = select(&fetched, record).await? else { continue };
+
+                    let form = self.position_of(&key, headers);
+                    let found = self.partitions.entry(partition).or_default();
+                    if has_value {
+                        found.values += 1;
+                        found.last_values.insert(form, offset);
+                    } else if transaction.is_none() {
+                        found.last_tombstones.insert(form, offset);
+                    }
+                }
+            }
+            from_offset = read.next_offset;
+        }
+        Ok(())
+    }
+
+    fn position_of(&mut self, key: &Bytes, headers: Vec<RecordHeader>) -> usize {
+        if let Some(position) = self.forms.iter().position(|form| form.bytes == *key) {
+            return position;
+        }
+        // A copy, because the key shares the memory of its whole response.
+        self.forms.push(KeyForm { bytes: Bytes::copy_from_slice(key), headers });
+        self.forms.len() - 1
+    }
+
+    fn add_replicas(&mut self, search: &Search) {
+        for (replica, found) in &search.replicas {
+            if let Some(obstacle) = &found.obstacle {
+                self.expected_blockers.push(Blocker::of_replica(*replica, obstacle, &self.settings));
+            }
+            if found.values == 0 {
+                continue;
+            }
+            let partition = self.partitions.entry(replica.0).or_default();
+            partition.values = partition.values.max(found.values);
+            for (form, offset) in &found.last_offsets {
+                let last = partition.last_values.entry(*form).or_insert(*offset);
+                *last = (*last).max(*offset);
+            }
+        }
+
+        if search.is_read_only {
+            let live = self.partitions.iter().filter(|(_, partition)| partition.tombstone_count() > 0);
+            self.unwritable.extend(live.map(|(index, _)| Blocker::of_partition(*index, READ_ONLY)));
+        }
+        self.expected_blockers.extend(self.unwritable.iter().cloned());
+    }
+
+    /// For the preview only: the brokers decide.
+    async fn expect_waits(&mut self, client: &Client) {
+        let with_values = self.partitions.iter().filter(|(_, partition)| partition.values > 0);
+        let indexes: Vec<i32> = with_values.map(|(index, _)| *index).collect();
+        if indexes.is_empty() {
+            return;
+        }
+        let stable = client.list_offsets_online(&self.topic.name, &indexes, OffsetSpec::LastStable).await;
+        let stable = stable.unwrap_or_default().found;
+
+        for (index, partition) in &self.partitions {
+            let mut reasons = Vec::new();
+            if partition.tombstone_count() > 0 {
+                if self.settings.is_archived() {
+                    reasons.push(ARCHIVE.to_owned());
+                }
+                if self.settings.millis("min.compaction.lag.ms") > Some(0) {
+                    reasons.push(min_compaction_lag(&self.settings));
+                }
+            }
+            if let Some(stable) = stable.get(index)
+                && partition.last_values.values().any(|last| *last >= stable.offset)
+            {
+                reasons.push(open_transaction(stable.offset));
+            }
+            self.expected_blockers.extend(reasons.into_iter().map(|reason| Blocker::of_partition(*index, reason)));
+        }
+    }
+}

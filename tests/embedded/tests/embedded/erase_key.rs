@@ -1,0 +1,163 @@
+//! `topics erase` confirms an erasure exactly if no replica's segments have a value of the key.
+
+use std::time::Duration;
+
+use stream_admin::AdminError;
+use stream_admin::erase::{ErasePlan, Erasure, blocker_lines, erase};
+use stream_client::{ConfigResource, FetchedBatch};
+use stream_codec::batch::{RecordHeader, RecordView};
+use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host, record};
+
+use crate::repair::one_node;
+use crate::transactions::Producer;
+
+const TOPIC: &str = "orders";
+const KEY: &str = "ada";
+const ALL: &[i32] = &[1, 2, 3];
+
+async fn erase_key(cluster: &Cluster) -> Erasure {
+    let client = cluster.new_client();
+    let select = async |_: &FetchedBatch, found: RecordView| -> Result<Option<Vec<RecordHeader>>, AdminError> {
+        Ok((found.key.as_deref() == Some(KEY.as_bytes())).then(Vec::new))
+    };
+    let plan = Box::pin(ErasePlan::of(&client, TOPIC, KEY.as_bytes(), select)).await.expect("the topic is compacted");
+    Box::pin(erase(&client, &plan)).await.expect("the cluster responds")
+}
+
+async fn write_people(cluster: &Cluster, partition: i32) {
+    for (key, value) in [(KEY, "ada 1"), ("bob", "bob 1"), (KEY, "ada 2")] {
+        cluster.produce_batch(TOPIC, partition, &record(Some(key), Some(value))).await;
+    }
+}
+
+/// What a replica's segments have, without tombstones.
+fn values(cluster: &Cluster, broker: i32, partition: i32) -> Vec<String> {
+    let stored = cluster.stored(broker, &format!("{TOPIC}-{partition}"));
+    stored.into_values().filter(|value| !value.is_empty()).collect()
+}
+
+fn assert_blocked(erasure: &Erasure, reason: &str) {
+    let lines = blocker_lines(&erasure.blockers);
+    assert!(lines.len() == 1 && lines[0].contains(reason), "{lines:?}");
+    assert!(erasure.copies.is_empty());
+}
+
+/// Completes an erasure of partition 0 that has its tombstone already.
+async fn assert_completes(cluster: &Cluster) {
+    let erasure = erase_key(cluster).await;
+    assert_eq!(blocker_lines(&erasure.blockers), Vec::<String>::new());
+    assert_eq!(erasure.written, Vec::<i32>::new(), "a second tombstone would restart the wait");
+    for broker in cluster.brokers() {
+        assert_eq!(values(cluster, *broker, 0), ["bob 1"], "broker {broker}");
+    }
+}
+
+#[test]
+fn a_key_leaves_every_replica_of_the_partitions_that_have_it_without_traffic() {
+    on_virtual_host(async || {
+        let cluster = Cluster::of_three("").await;
+        cluster.create_topic(TOPIC, &[ALL, ALL, &[3, 1, 2]], "cleanup.policy=compact").await;
+        write_people(&cluster, 0).await;
+        write_people(&cluster, 2).await;
+        let resource = ConfigResource::topic(TOPIC);
+        let settings = cluster.client.describe_configs(&resource, false).await.expect("the topic exists");
+
+        let erasure = erase_key(&cluster).await;
+        assert_eq!(blocker_lines(&erasure.blockers), Vec::<String>::new());
+        assert_eq!((erasure.written, erasure.confirmed_replicas), (vec![0, 2], 9));
+        for broker in ALL {
+            assert_eq!([values(&cluster, *broker, 0), values(&cluster, *broker, 2)], [["bob 1"], ["bob 1"]]);
+        }
+        assert!(cluster.read(TOPIC, 1).await.is_empty(), "a partition without the key gets no tombstone");
+        assert_eq!(cluster.client.describe_configs(&resource, false).await.expect("the topic exists"), settings);
+    });
+}
+
+#[test]
+fn an_offline_replica_blocks_the_erasure_until_it_is_back() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller("").await;
+        cluster.create_topic(TOPIC, &[ALL], "cleanup.policy=compact").await;
+        write_people(&cluster, 0).await;
+        eventually("broker 3 has the records", async || values(&cluster, 3, 0).len() == 3).await;
+        cluster.stop(&[3]).await;
+
+        assert_blocked(&erase_key(&cluster).await, "partition 0 on broker 3: the broker is offline");
+        assert_eq!(values(&cluster, 2, 0), ["bob 1"], "the other replicas do not wait");
+
+        // The leader has only the tombstone by now.
+        cluster.start(&[3]).await;
+        cluster.wait_for_partition(TOPIC, 0, |partition| partition.isr.len() == 3).await;
+        assert_completes(&cluster).await;
+    });
+}
+
+#[test]
+fn an_interrupted_erasure_is_completed_after_a_failover() {
+    on_virtual_host(async || {
+        // Without a cleaner, the first run cannot get beyond its tombstone.
+        let cluster = Cluster::with_controller("log.cleaner.threads=0").await;
+        cluster.create_topic(TOPIC, &[ALL], "cleanup.policy=compact").await;
+        write_people(&cluster, 0).await;
+        tokio::select! {
+            _ = Box::pin(erase_key(&cluster)) => panic!("it waits for the obstacle to go away"),
+            () = eventually("the tombstone is committed", async || cluster.read(TOPIC, 0).await.len() == 4) => {}
+        }
+
+        cluster.change_settings("log.cleaner.threads=1");
+        for broker in ALL {
+            cluster.kill(&[*broker]).await;
+            cluster.start(&[*broker]).await;
+            cluster.wait_until_healthy().await;
+        }
+        assert_completes(&cluster).await;
+    });
+}
+
+#[test]
+fn the_minimum_compaction_lag_blocks_the_erasure_until_it_has_passed() {
+    on_virtual_host(async || {
+        let cluster = one_node("").await;
+        cluster.create_topic(TOPIC, &[&[1]], "cleanup.policy=compact min.compaction.lag.ms=60000").await;
+        write_people(&cluster, 0).await;
+
+        assert_blocked(&erase_key(&cluster).await, "min.compaction.lag.ms=60000 (1m)");
+        assert_eq!(values(&cluster, 1, 0).len(), 3);
+
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_completes(&cluster).await;
+    });
+}
+
+#[test]
+fn an_open_transaction_blocks_the_erasure_and_its_aborted_value_goes_too() {
+    on_virtual_host(async || {
+        let cluster = one_node("").await;
+        cluster.create_topic(TOPIC, &[&[1]], "cleanup.policy=compact").await;
+        write_people(&cluster, 0).await;
+        let mut producer = Producer::alone(&cluster).await;
+        producer.produce(0, KEY).await;
+
+        assert_blocked(&erase_key(&cluster).await, "the open transaction at offset 3");
+
+        producer.abort().await;
+        assert_completes(&cluster).await;
+    });
+}
+
+#[test]
+fn the_archive_blocks_the_erasure_until_it_has_the_tombstone() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&scratch.store("store")).await;
+        cluster.create_topic(TOPIC, &[&[1]], "cleanup.policy=compact hanzo.archive=jsonl").await;
+        write_people(&cluster, 0).await;
+
+        assert_blocked(&erase_key(&cluster).await, "until the archive has the tombstone");
+
+        tokio::time::sleep(Duration::from_secs(360)).await;
+        assert_completes(&cluster).await;
+        let places: Vec<&str> = erase_key(&cluster).await.copies.iter().map(|copy| copy.place).collect();
+        assert_eq!(places, ["tombstone", "journal", "backup", "archive", "dead-letters", "mirrors", "set-aside"]);
+    });
+}
