@@ -455,7 +455,7 @@ groups:
           action: >-
             `hanzo-stream cluster transactions list` names its transactional id. If its producer is gone or stuck:
             `hanzo-stream cluster transactions abort --topic {{ $labels.topic }} --partition {{ $labels.partition }} --start-offset
-            {{ with printf "hanzo_open_transaction_start_offset{job='%s',namespace='%s',topic='%s',partition='%s'}" $labels.job $labels.namespace $labels.topic $labels.partition | query }}{{ . | first | value | printf "%.0f" }}{{ end }}`.
+            {{ with printf "hanzo_open_transaction_start_offset{job='%s',namespace='%s',topic='%s',partition='%s'}" $labels.job $labels.namespace $labels.topic $labels.partition | query }}{{ . | first | value | printf "%.0f" }}{{ end }} --hanging`.
 
       - alert: KafkaDeadLetters
         expr: sum by (job, namespace, topic) (increase(kafka_topic_messages_in_total{topic=~"dead_letter|.*[.]dlq"}[10m])) > 0

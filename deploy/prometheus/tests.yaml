@@ -646,7 +646,7 @@ tests:
               runbook: docs/transactions.md#operating-transactions
               action: >-
                 `hanzo-stream cluster transactions list` names its transactional id. If its producer is gone or stuck:
-                `hanzo-stream cluster transactions abort --topic orders --partition 3 --start-offset 15000000`.
+                `hanzo-stream cluster transactions abort --topic orders --partition 3 --start-offset 15000000 --hanging`.
   - name: "KafkaDeadLetters: a record that nobody could process"
     interval: 1m
     input_series:

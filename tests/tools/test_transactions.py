@@ -139,8 +139,12 @@ def test_a_user_who_cannot_see_the_transactional_id_does_not_tear_its_transactio
         (partition,) = router.create_topic(topic, 1, 3)
         production.sync()
         producer = begin(router, "hidden", partition)
-        done = production.run("cluster", "transactions", "abort", "--topic", topic, "--partition", "0", "--start-offset", "0", user=user)
-        assert done.returncode == 1 and "if you may describe all transactional ids" in done.stderr, done.stderr
+        abort = ["cluster", "transactions", "abort", "--topic", topic, "--partition", "0", "--start-offset", "0"]
+        for command in (abort, [*abort, "--hanging"]):
+            done = production.run(*command, user=user)
+            assert done.returncode == 1 and "you lack Describe on some transactional ids" in done.stderr, done.stderr
+        listed = production.run("cluster", "transactions", "list", user=user)
+        assert "Hanging" not in listed.stdout and f"more transactions are open in {topic}-0" in listed.stderr, listed
         end(producer, commit=True)
     assert production.command("consume", topic, "--exit-at-end", "--read-committed").split() == ["hidden"]
 
@@ -163,10 +167,11 @@ def test_a_hanging_transaction_is_a_problem_until_it_is_aborted(own_broker):
         )
         assert (problem["kind"], problem["partitions"]) == ("late-transaction", ["orders-0"])
         command = problem["message"].split("hanzo-stream ")[1].split()
-        ours(*command, status=1)
+        assert command[-1] == "--hanging"
+        ours(*command[:-1], status=1)
         assert router.end_offset(partition, read_committed=True) == 0
-        assert f"hanging: hanzo-stream {' '.join(command)} --hanging" in ours("cluster", "transactions", "list")
-        ours(*command, "--hanging")
+        assert f"hanging: hanzo-stream {' '.join(command)}" in ours("cluster", "transactions", "list")
+        ours(*command)
         assert router.end_offset(partition, read_committed=True) == 2
     ours("cluster", "status", "--check")
     assert ours("consume", "orders", "--exit-at-end", "--read-committed") == ""

@@ -1,5 +1,12 @@
 //! Text for a terminal.
 
+/// The arguments that abort the transaction which begins at an offset. Without `--hanging` they fail for one that no coordinator has,
+/// and with it they still go through the coordinator of any other.
+pub fn abort_by_offset(topic: &str, partition: i32, start_offset: i64, may_be_hanging: bool) -> String {
+    let hanging = if may_be_hanging { " --hanging" } else { "" };
+    format!("cluster transactions abort --topic {topic} --partition {partition} --start-offset {start_offset}{hanging}")
+}
+
 /// Numbers separated by commas.
 pub fn list(numbers: &[i32]) -> String {
     let texts: Vec<String> = numbers.iter().map(i32::to_string).collect();

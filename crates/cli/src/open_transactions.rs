@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stream_admin::text::abort_by_offset;
 use stream_client::{ActiveProducer, Client, ClientError, DescribedTransaction, Topic, TransactionFilter};
 use stream_types::ErrorCode;
 
@@ -25,10 +26,7 @@ impl OpenTransaction {
 
     pub(crate) fn abort_command(&self) -> String {
         let ActiveProducer { topic, partition, .. } = &self.producer;
-        format!(
-            "hanzo-stream cluster transactions abort --topic {topic} --partition {partition} --start-offset {}",
-            self.start_offset
-        )
+        format!("hanzo-stream {}", abort_by_offset(topic, *partition, self.start_offset, self.owner.is_none()))
     }
 }
 

@@ -450,7 +450,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
 fn open_transaction(clients: &model::Address, row: &Position) -> Html {
     let Some(open) = &row.open_transaction else { return Html::default() };
     let (topic, partition, start) = (&row.topic, row.partition, open.start_offset);
-    let abort = format!("cluster transactions abort --topic {topic} --partition {partition} --start-offset {start}");
+    let abort = stream_admin::text::abort_by_offset(topic, partition, start, true);
     html! {
         p.warning role="status" {
             "A transaction of producer " (open.producer_id) " has been open for " (duration(open.age_seconds)) ". Consumers of "
@@ -513,7 +513,10 @@ mod tests {
             page.contains("This group is falling behind by 120 records a minute. Retention deletes the oldest"),
             "{page}"
         );
-        assert!(page.contains("cluster transactions abort --topic orders --partition 0 --start-offset 9"), "{page}");
+        assert!(
+            page.contains("cluster transactions abort --topic orders --partition 0 --start-offset 9 --hanging"),
+            "{page}"
+        );
         assert!(page.contains("Target assignment: ") && page.contains("orders</bdi>: 2<"), "{page}");
         assert!(page.contains("/offsets?topic=orders&amp;partition=0"), "{page}");
         assert!(page.contains("23 min") && page.contains("any minute"), "{page}");

@@ -504,6 +504,9 @@ pub struct Transaction {
     pub partitions: Vec<(String, i32)>,
     /// Its first offset, if a partition leader reports it.
     pub start_offset: Option<i64>,
+    /// No coordinator has it, although all have responded and the user may describe every transactional id.
+    #[serde(default)]
+    pub may_be_hanging: bool,
 }
 
 /// The cluster.

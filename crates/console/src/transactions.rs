@@ -2,6 +2,7 @@
 
 use axum::response::Response;
 use maud::{Html, html};
+use stream_admin::text::abort_by_offset;
 
 use super::Asked;
 use super::address::path;
@@ -15,6 +16,8 @@ use super::parts::text::foreign;
 
 /// Partitions that a row names; JSON has all.
 const NAMED_MAX: usize = 3;
+/// Hanging transactions whose abort command is shown.
+const COMMANDS_MAX: usize = 10;
 
 const COLUMNS: &[Column<Transaction>] = &[
     Column {
@@ -24,13 +27,7 @@ const COLUMNS: &[Column<Transaction>] = &[
         order: |a, b| a.transactional_id.cmp(&b.transactional_id),
         cell: |row| html! { @if let Some(id) = &row.transactional_id { (foreign(id)) } @else { span.note { "unknown" } } },
     },
-    Column {
-        key: "state",
-        title: "State",
-        is_number: false,
-        order: |a, b| a.state.cmp(&b.state),
-        cell: |row| html! { @if let Some(state) = &row.state { (state) } @else { span.state.warning { "may be hanging" } } },
-    },
+    Column { key: "state", title: "State", is_number: false, order: |a, b| a.state.cmp(&b.state), cell: state },
     Column {
         key: "age",
         title: "Open for",
@@ -68,6 +65,20 @@ const COLUMNS: &[Column<Transaction>] = &[
     },
 ];
 
+fn state(row: &Transaction) -> Html {
+    match &row.state {
+        Some(state) => html! { (state) },
+        None if row.may_be_hanging => html! { span.state.warning { "may be hanging" } },
+        None => html! { "open" },
+    }
+}
+
+/// For one whose id is unknown, which a partition's leader has reported.
+fn abort_in_partition(row: &Transaction) -> Option<String> {
+    let (topic, partition) = row.partitions.first()?;
+    Some(abort_by_offset(topic, *partition, row.start_offset?, true))
+}
+
 fn partitions(row: &Transaction) -> Html {
     html! {
         @for (index, (topic, partition)) in row.partitions.iter().take(NAMED_MAX).enumerate() {
@@ -88,6 +99,10 @@ pub(super) fn answer(asked: &Asked) -> Response {
             (banner(missing))
             @if rows.total > 0 { (table(address, "Transactions", COLUMNS, rows)) }
             @else if missing.is_empty() { p.empty { "No transaction is open." } }
+            @for abort in rows.rows.iter().filter(|row| row.may_be_hanging).filter_map(abort_in_partition).take(COMMANDS_MAX) {
+                p { "No coordinator will end this transaction. To abort it:" }
+                (shown(&command(&console.address(), &abort, None)))
+            }
         };
         let still = html! {
             p.note {
@@ -99,4 +114,19 @@ pub(super) fn answer(asked: &Asked) -> Response {
         };
         Page { title: "Transactions".to_owned(), live, still }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_whose_id_is_hidden_is_not_called_hanging() {
+        let hidden = Transaction { partitions: vec![("t".into(), 1)], start_offset: Some(4), ..Transaction::default() };
+        assert_eq!(state(&hidden).into_string(), "open");
+
+        let hanging = Transaction { may_be_hanging: true, ..hidden };
+        assert!(state(&hanging).into_string().contains("may be hanging"));
+        assert!(abort_in_partition(&hanging).is_some_and(|command| command.ends_with("--start-offset 4 --hanging")));
+    }
 }

@@ -4,8 +4,10 @@ use stream_security::acl::Operation;
 use stream_wire::ApiKey;
 use stream_wire::describe_cluster::DescribeClusterRequest;
 use stream_wire::metadata::{MetadataRequest, MetadataRequestTopic};
+use stream_wire::node_message::MessageKind;
 
 use crate::client::{Client, Target};
+use crate::error::ClientError;
 
 impl Client {
     /// Whether the client may do this to the cluster.
@@ -16,6 +18,18 @@ impl Client {
 
         let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
         includes(self.call(Target::Any, &request).await.ok()?.cluster_authorized_operations, operation)
+    }
+
+    /// Whether no ACL hides a transactional id from the client. Apache Kafka and older releases do not tell, and count as true.
+    ///
+    /// # Errors
+    /// When no broker responds in time.
+    pub async fn sees_all_transactions(&self) -> Result<bool, ClientError> {
+        let wait = self.config().request_timeout;
+        match self.json_message::<bool>(MessageKind::SeesAllTransactions, Vec::new(), wait).await {
+            Err(error) if error.is_unknown_node_message() => Ok(true),
+            result => result,
+        }
     }
 
     /// Whether the client may do this to the topic, which need not exist.

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use stream_admin::text::abort_by_offset;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
@@ -63,14 +64,13 @@ impl Blocker {
     fn finding(&self, late_from: i64) -> Finding {
         let Blocker { partition, producer_id, start_offset, age_ms } = self;
         let is_late = *age_ms >= late_from;
+        // A leader cannot tell whether a coordinator has it.
+        let abort = abort_by_offset(&partition.topic, partition.partition.get(), start_offset.get(), true);
         let message = format!(
             "a transaction of producer {producer_id} has been open for {} s{}, and read_committed consumers of {partition} wait at \
-             offset {start_offset}; to abort it: hanzo-stream cluster transactions abort --topic {} --partition {} --start-offset \
-             {start_offset}",
+             offset {start_offset}; to abort it: hanzo-stream {abort}",
             age_ms / 1000,
             if is_late { ", beyond transaction.max.timeout.ms" } else { "" },
-            partition.topic,
-            partition.partition,
         );
         match is_late {
             true => Finding::new(ProblemKind::LateTransaction, producer_id.to_string(), message),

@@ -60,6 +60,7 @@ impl Reporter<'_> {
             timeout_ms: Some(described.timeout_ms),
             partitions: partitions.map(|one| (one.topic.to_string(), one.partition.get())).collect(),
             start_offset: None,
+            may_be_hanging: false,
         })
     }
 }

@@ -124,6 +124,14 @@ fn check_abortable(transaction: &DescribedTransaction) -> Result<(), CliError> {
 async fn abort_hanging(client: &Client, hanging: &OpenTransaction, arguments: &AbortArguments) -> Result<(), CliError> {
     let producer = &hanging.producer;
     let (producer_id, partition) = (producer.producer_id, format!("{}-{}", producer.topic, producer.partition));
+    // The marker would end one partition's part of a healthy transaction, whose producer could still commit the rest.
+    if !client.sees_all_transactions().await.tried(|| TRIED.to_owned())? {
+        let reason = format!(
+            "no coordinator lists a transaction of producer {producer_id} in {partition} to you, but it need not be hanging: you lack \
+             Describe on some transactional ids; nothing was changed"
+        );
+        return Err(CliError::refused(TRIED, reason));
+    }
     if !arguments.hanging {
         let reason = format!(
             "no coordinator lists a transaction of producer {producer_id} in {partition}; if you may describe all transactional ids, \

@@ -40,7 +40,16 @@ pub(super) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     let filter = TransactionFilter { states, ..TransactionFilter::default() };
     let mut transactions = describe_all(&client, &filter).await.tried(tried)?;
     transactions.retain(|transaction| arguments.all || transaction.is_open());
-    let hanging = hanging(&client).await.tried(tried)?;
+    let mut hanging = without_owner(&client).await.tried(tried)?;
+    if !hanging.is_empty() && !client.sees_all_transactions().await.tried(tried)? {
+        let places: Vec<_> = hanging.drain(..).map(|open| (open.producer.topic, open.producer.partition)).collect();
+        eprintln!(
+            "hanzo-stream: note: more transactions are open in {}; to see their ids, or whether they are hanging, you need Describe on \
+             all transactional ids",
+            abridged(&places)
+        );
+    }
+
     let now = wall_millis();
     transactions.sort_by_key(|transaction| Reverse(age_ms(transaction, now)));
     if arguments.connection.is_json() {
@@ -66,11 +75,11 @@ pub(super) async fn run(arguments: ListArguments) -> Result<(), CliError> {
         ]);
     }
     rows.print_or(if arguments.all { "no transactional ids" } else { "no open transactions" })?;
-    let advice = |transaction: &OpenTransaction| format!("hanging: {} --hanging\n", transaction.abort_command());
+    let advice = |transaction: &OpenTransaction| format!("hanging: {}\n", transaction.abort_command());
     print(&hanging.iter().map(advice).collect::<String>())
 }
 
-async fn hanging(client: &Client) -> Result<Vec<OpenTransaction>, ClientError> {
+async fn without_owner(client: &Client) -> Result<Vec<OpenTransaction>, ClientError> {
     let topics = client.all_topics().await?;
     let mut open = with_owners(client, client.open_transactions(on_leaders(&topics)).await?).await?;
     open.retain(|transaction| transaction.owner.is_none());
