@@ -22,7 +22,7 @@ pub(super) const PATH: &str = "/cluster/backups";
 pub struct Backups {
     /// The URL of the object store; none if there is no store.
     pub store: Option<String>,
-    /// Every broker that has responded.
+    /// Every registered broker.
     pub brokers: Vec<BrokerBackup>,
     /// Of the topics that the user may describe, the newest first.
     pub undoable: Vec<UndoableChange>,
@@ -33,10 +33,12 @@ pub struct Backups {
 }
 
 /// The backup of the partitions that one broker leads.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct BrokerBackup {
     /// Its id.
     pub broker: i32,
+    /// False if it is fenced or unreachable. Its state is then `unknown`, and `missing` says why.
+    pub has_responded: bool,
     /// The store has every backed-up record that is older than this; none while that is not known.
     pub lag_ms: Option<u64>,
     /// As in `cluster status`; none if the broker takes no backups.
@@ -72,6 +74,7 @@ pub struct BackupCheckpoint {
 const BROKERS: &[Column<BrokerBackup>] = &[
     Column::unsorted("Broker", true, |row| html! { a href={ "/cluster/brokers/" (row.broker) } { (row.broker) } }),
     Column::unsorted("State", false, |row| match &row.state {
+        Some(state) if !row.has_responded => html! { span.state.warning { (state) } },
         Some(state) if row.is_problem => html! { span.state.warning { "behind" } " " (state) },
         Some(state) => html! { (state) },
         None => html! { "takes no backups" },

@@ -17,12 +17,20 @@ const SAME_CHANGE_MS: u64 = 10_000;
 pub(super) fn describe(pages: &Pages) -> Backups {
     let reports = gather(pages, &Query { findings: true, ..Query::default() });
     let store = pages.broker.store.client.as_ref().map(|store| store.url().to_string());
-    let mut backups = Backups { store, missing: reports.missing_brokers("The backup's lag"), ..Backups::default() };
-    for (node, report) in &reports.reports {
+    let mut backups = Backups { store, ..Backups::default() };
+    for node in reports.image.brokers().map(|broker| broker.id) {
+        // A fenced broker has no report. Its backup is the one that matters most then, so it keeps its row.
+        let Some(report) = reports.reports.get(&node) else {
+            backups.missing.push(reports.missing_section("The backup figures", node));
+            let state = Some("unknown".to_owned());
+            backups.brokers.push(BrokerBackup { broker: node.get(), state, ..BrokerBackup::default() });
+            continue;
+        };
         let findings = Finding::decode_all(report.findings.as_bytes()).unwrap_or_default();
         let finding = findings.into_iter().filter(Finding::is_about_backup).min_by_key(|finding| !finding.is_problem);
         backups.brokers.push(BrokerBackup {
             broker: node.get(),
+            has_responded: true,
             lag_ms: finding.as_ref().and_then(|finding| finding.lag_ms),
             is_problem: finding.as_ref().is_some_and(|finding| finding.is_problem),
             state: finding.map(|finding| finding.message),
