@@ -137,15 +137,6 @@ impl Impact {
 }
 
 impl Deletion {
-    /// Leaves out the records from these offsets on, which a purge keeps.
-    pub fn limit_to(&mut self, ends: &BTreeMap<i32, i64>) {
-        for (index, range) in &mut self.partitions {
-            if let Some(range) = range {
-                range.kept_from = range.kept_from.min(ends.get(index).copied().unwrap_or(0)).max(range.start);
-            }
-        }
-    }
-
     fn worse_than(&self, shown: &Deletion, topic: &str) -> Option<String> {
         if self.topic_id != shown.topic_id {
             return Some(format!("topic {topic} was created again, or could not be described"));
@@ -252,9 +243,7 @@ mod tests {
 
     #[test]
     fn a_purge_ignores_the_records_that_it_keeps() {
-        let mut now = by_size(1, 90_000, 90_000);
-        now.limit_to(&BTreeMap::from([(0, 10)]));
-        assert!(!is_worse(&by_size(0, 10, 10), &now));
+        assert!(!is_worse(&by_size(0, 10, 10), &by_size(1, 10, 90_000)));
     }
 
     #[test]

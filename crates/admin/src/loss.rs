@@ -64,6 +64,8 @@ pub struct LossCounter<'a> {
     sizes: BTreeMap<i32, Sizes>,
     committed: Option<Result<Committed, ()>>,
     sees_all_groups: Option<bool>,
+    /// By partition, the first offset that a purge keeps.
+    purge_ends: Option<BTreeMap<i32, i64>>,
 }
 
 /// A partition's log.
@@ -74,7 +76,7 @@ struct Log {
     /// The first record that is new enough to stay; the end if there is none.
     young: Option<i64>,
     size_bytes: Option<i64>,
-    /// Named groups keep the records from this offset on.
+    /// Named groups, or a purge, keep the records from this offset on.
     held_from: Option<i64>,
     /// The first offset on the leader's disk, if tiering is turned off.
     local_start: Option<i64>,
@@ -131,7 +133,20 @@ impl LossEstimate {
 impl LossCounter<'_> {
     /// A counter that has requested nothing yet.
     pub fn new(client: &Client) -> LossCounter<'_> {
-        LossCounter { client, sizes: BTreeMap::new(), committed: None, sees_all_groups: None }
+        LossCounter { client, sizes: BTreeMap::new(), committed: None, sees_all_groups: None, purge_ends: None }
+    }
+
+    /// What a purge deletes: the records below the `ends` of [`crate::purge::plan_purge`], or all.
+    ///
+    /// # Errors
+    /// What is wrong with the topic as a whole; offline partitions are in the estimate.
+    pub async fn of_purge(
+        mut self,
+        topic: &Topic,
+        ends: Option<&BTreeMap<i32, i64>>,
+    ) -> Result<LossEstimate, ClientError> {
+        self.purge_ends = ends.cloned();
+        self.of(topic, Retention::default(), Retention::NOTHING).await
     }
 
     /// What these partitions lose when their retention changes. [`Retention::NOTHING`] stands for deleting all records.
@@ -183,7 +198,8 @@ impl LossCounter<'_> {
         for (index, log) in
             logs.iter_mut().filter(|(_, log)| !estimate.lacks_groups && hold.after.covers(log.size_bytes))
         {
-            log.held_from = holders.iter().map(|group| log.read_by(group, *index, committed)).min();
+            log.held_from =
+                holders.iter().map(|group| log.read_by(group, *index, committed)).chain(log.held_from).min();
         }
         estimate.loss = count(&logs, after, committed);
         if drops_tier {
@@ -267,7 +283,11 @@ impl LossCounter<'_> {
             let (Some(start), Some(end)) = (starts.get(&index), ends.get(&index)) else { continue };
             let young = young.get(&index).map(|found| if found.offset < 0 { end.offset } else { found.offset });
             let size_bytes = self.size(topic, index).await;
-            logs.insert(index, Log { start: start.offset, end: end.offset, young, size_bytes, ..Log::default() });
+            let held_from = self.purge_ends.as_ref().map(|ends| ends.get(&index).copied().unwrap_or(0));
+            logs.insert(
+                index,
+                Log { start: start.offset, end: end.offset, young, size_bytes, held_from, ..Log::default() },
+            );
         }
         Ok(logs)
     }

@@ -1,4 +1,4 @@
-//! Deleting all records of a topic.
+//! Deleting all records of a topic, or those before a time.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,7 @@ use stream_types::ErrorCode;
 
 use crate::error::{AdminError, Tried, short_reason};
 use crate::text::list;
+use crate::time::{format_moment, parse_moment};
 
 /// Whether brokers keep their state in this topic. Commands and the console neither purge it nor replay records into it.
 pub fn holds_cluster_state(topic: &str) -> bool {
@@ -35,14 +36,46 @@ pub fn state_loss_warning(topic: &str, changes: &[ConfigChange]) -> Option<Strin
         .then(|| format!("retention will delete {state} that are still in use: {topic} must stay compacted"))
 }
 
-/// What a purge that is confirmed later deletes: each partition up to its end of now. `None` while one is offline.
+/// What a purge by time leaves.
+pub const LATE_RECORDS: &str = "each partition keeps everything from its first record at or after that time, so older records that \
+                                arrived late may remain";
+
+/// Reads the time before which a purge deletes.
+///
+/// # Errors
+/// When it is no time, or one in the future: a wrong year or zone would delete every record.
+pub fn parse_before(text: &str, now: i64) -> Result<i64, String> {
+    let before = parse_moment(text, now)?;
+    if before > now {
+        return Err(format!("{} is in the future; to delete all records, give no time", format_moment(before)));
+    }
+    Ok(before)
+}
+
+/// The offsets below which a purge deletes: each partition's end of now, or its first record at or after `before`. `None` while a
+/// partition is offline.
 ///
 /// # Errors
 /// What is wrong with the topic as a whole.
-pub async fn plan_purge(client: &Client, topic: &Topic) -> Result<Option<BTreeMap<i32, i64>>, ClientError> {
+pub async fn plan_purge(
+    client: &Client,
+    topic: &Topic,
+    before: Option<i64>,
+) -> Result<Option<BTreeMap<i32, i64>>, ClientError> {
+    // The ends come first. Otherwise a record that arrives between the two lookups would be deleted, whatever its time.
     let indexes: Vec<i32> = topic.partitions.iter().map(|partition| partition.index).collect();
-    let ends = client.list_offsets_online(&topic.name, &indexes, OffsetSpec::Latest).await?;
-    Ok(ends.offline.is_empty().then(|| ends.found.iter().map(|(index, end)| (*index, end.offset)).collect()))
+    let mut ends: BTreeMap<i32, i64> = BTreeMap::new();
+    for spec in [OffsetSpec::Latest].into_iter().chain(before.map(OffsetSpec::At)) {
+        let offsets = client.list_offsets_online(&topic.name, &indexes, spec).await?;
+        if !offsets.offline.is_empty() {
+            return Ok(None);
+        }
+        for (index, found) in offsets.found.iter().filter(|(_, found)| found.offset >= 0) {
+            let end = ends.entry(*index).or_insert(found.offset);
+            *end = (*end).min(found.offset);
+        }
+    }
+    Ok(Some(ends))
 }
 
 /// Checks that a name still belongs to the topic of a preview.

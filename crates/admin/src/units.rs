@@ -38,6 +38,13 @@ pub fn meaning(key: &str, value: Option<&str>) -> String {
     }
 }
 
+/// For a retention under a second, which is rather a number of days or hours without its unit.
+pub fn tiny_retention_warning(key: &str, value: &str) -> Option<String> {
+    let millis: u64 = value.trim().parse().ok()?;
+    (matches!(key, "retention.ms" | "local.retention.ms") && (1..1000).contains(&millis))
+        .then(|| format!("{key}={millis} keeps records for {millis} milliseconds; for days, write {millis}d"))
+}
+
 /// Whether the key takes a duration or a size.
 pub(crate) fn has_unit(key: &str) -> bool {
     unit(key).is_some()
@@ -103,6 +110,14 @@ mod tests {
             ("a.ms", None),
         ] {
             assert_eq!(meaning(key, value), "");
+        }
+    }
+
+    #[test]
+    fn a_retention_without_its_unit_gets_a_warning() {
+        assert!(tiny_retention_warning("retention.ms", "14").is_some_and(|warning| warning.ends_with("write 14d")));
+        for (key, value) in [("retention.ms", "-1"), ("retention.ms", "1209600000"), ("flush.ms", "14")] {
+            assert_eq!(tiny_retention_warning(key, value), None);
         }
     }
 

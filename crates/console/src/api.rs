@@ -99,6 +99,7 @@ const ROUTES: &[Route] = &[
             ("name", "string", "The topic's name."),
             ("partitions", "integer", "The partition count; by default `num.partitions`."),
             ("replicas", "integer", "The replication factor; by default `default.replication.factor`."),
+            ("retention", "string", "`retention.ms` with a unit, such as `14d`, or `forever`."),
             CONFIGURATION,
             EXECUTE,
         ],
@@ -132,8 +133,13 @@ const ROUTES: &[Route] = &[
         id: "purgeTopic",
         method: "post",
         path: "/topics/{topic}/purge",
-        does: "Deletes all records of a topic, and keeps the topic.",
-        takes: &[("partition", "integer", "Only this partition."), CONFIRM, EXECUTE],
+        does: "Deletes all records of a topic, or those before a time, and keeps the topic.",
+        takes: &[
+            ("partition", "integer", "Only this partition."),
+            ("before", "string", "Only below each partition's first record at or after this time."),
+            CONFIRM,
+            EXECUTE,
+        ],
         gives: of::<Effect>,
     },
     Route {

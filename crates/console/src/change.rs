@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 use stream_admin::impact::Impact;
+use stream_admin::time::parse_duration;
+use stream_admin::units::key_and_value;
 
 use super::fields::Fields;
 use super::new_record::{NewRecord, StoredRecord};
@@ -41,12 +43,14 @@ pub enum Change {
         /// The new total.
         partitions: i32,
     },
-    /// Deletes all records and keeps the topic.
+    /// Deletes records and keeps the topic.
     Purge {
         /// The topic.
         topic: String,
         /// None for all partitions.
         partition: Option<i32>,
+        /// A time, as typed; none for all records.
+        before: Option<String>,
     },
     /// Deletes a topic with its records.
     DeleteTopic {
@@ -175,6 +179,9 @@ pub struct Effect {
     /// Whether the API needs no `confirm` despite the warnings: they are only that tiering is turned off, or that a subject has no schema.
     #[serde(skip)]
     pub is_api_exempt: bool,
+    /// Whether the change is known to be refused, so that its preview offers no confirmation. The warnings say why.
+    #[serde(skip)]
+    pub will_be_refused: bool,
     /// The offsets that a confirmation applies, whatever has been produced or committed since. Of a
     /// reassignment: the sizes that it was planned with.
     #[serde(skip)]
@@ -256,7 +263,8 @@ impl Change {
                 fields.needed("partitions").map(|partitions| Change::AddPartitions { topic: text(topic), partitions })
             }
             ["topics", topic, "purge"] => {
-                fields.number("partition").map(|partition| Change::Purge { topic: text(topic), partition })
+                let before = fields.text("before").map(str::to_owned);
+                fields.number("partition").map(|partition| Change::Purge { topic: text(topic), partition, before })
             }
             ["topics", topic, "delete"] => Ok(Change::DeleteTopic { topic: text(topic) }),
             ["topics", topic, "send"] => {
@@ -299,12 +307,30 @@ impl Change {
 }
 
 fn create(fields: &Fields) -> Result<Change, String> {
+    let mut configuration = fields.lines("configuration");
+    if let Some(retention) = fields.text("retention") {
+        if configuration.iter().any(|line| key_and_value(line).is_ok_and(|(key, _)| key == "retention.ms")) {
+            return Err("The retention is given twice. Remove retention.ms from the configuration.".to_owned());
+        }
+        configuration.insert(0, format!("retention.ms={}", retention_ms(retention.trim())?));
+    }
+
     Ok(Change::CreateTopic {
         topic: fields.text("name").ok_or("Enter a name for the topic.")?.trim().to_owned(),
         partitions: fields.number("partitions")?,
         replicas: fields.number("replicas")?,
-        configuration: fields.lines("configuration"),
+        configuration,
     })
+}
+
+/// A bare number is refused: people mean days, and Kafka means milliseconds.
+fn retention_ms(text: &str) -> Result<String, String> {
+    if text.eq_ignore_ascii_case("forever") || text == "-1" {
+        return Ok("-1".to_owned());
+    }
+    let duration =
+        parse_duration(text).map_err(|_| "Write the retention with its unit, such as 14d or 12h, or forever.")?;
+    Ok(duration.as_millis().to_string())
 }
 
 fn register(subject: &str, fields: &Fields) -> Result<Change, String> {
@@ -382,6 +408,18 @@ mod tests {
         let to = ResetTarget::Shift(-5);
         let reset = change(&["groups", "g", "offsets"], "to=by&by=-5&topic=&partition=");
         assert_eq!(reset, Ok(Change::ResetOffsets { group: "g".into(), topic: None, partition: None, to }));
+    }
+
+    #[test]
+    fn the_retention_of_a_new_topic_needs_its_unit() {
+        let configuration = |form: &str| match change(&["topics"], &format!("name=a&{form}"))? {
+            Change::CreateTopic { configuration, .. } => Ok(configuration.join(" ")),
+            other => Err(format!("{other:?}")),
+        };
+        assert_eq!(configuration("retention=14d&configuration=a=b"), Ok("retention.ms=1209600000 a=b".to_owned()));
+        assert_eq!(configuration("retention=forever"), Ok("retention.ms=-1".to_owned()));
+        assert!(configuration("retention=14").is_err_and(|why| why.contains("unit")));
+        assert!(configuration("retention=1d&configuration=retention.ms=2d").is_err_and(|why| why.contains("twice")));
     }
 
     #[test]

@@ -100,7 +100,9 @@ fn create(fields: &Fields) -> Html {
         input #partitions name="partitions" type="number" min="1" value=(typed(fields, "partitions")) placeholder="the broker's default";
         label for="replicas" { "Replication factor" }
         input #replicas name="replicas" type="number" min="1" value=(typed(fields, "replicas")) placeholder="the broker's default";
-        (settings(fields, "retention.ms=7d\ncleanup.policy=delete"))
+        label for="retention" { "Retention " span.note { "such as 14d or 12h, or forever" } }
+        input #retention name="retention" value=(typed(fields, "retention")) placeholder="the broker's default" spellcheck="false";
+        (settings(fields, "cleanup.policy=compact\nretention.bytes=10GB"))
     }
 }
 
@@ -125,7 +127,9 @@ fn partitions(fields: &Fields) -> Html {
 
 fn purge(fields: &Fields) -> Html {
     html! {
-        p { "Deletes all records. The topic and its configuration stay." }
+        p { "Deletes all records, or those before a time. The topic and its configuration stay." }
+        label for="before" { "Before " span.note { "such as 2026-01-31 09:00, or 30d for 30 days ago; older records that arrived late may remain" } }
+        input #before name="before" data-zone="" value=(typed(fields, "before")) placeholder="all records" spellcheck="false";
         label for="partition" { "Partition" }
         input #partition name="partition" type="number" min="0" value=(typed(fields, "partition")) placeholder="all";
     }
@@ -171,6 +175,8 @@ fn produce(fields: &Fields) -> Html {
 fn schema(asked: &Asked, subject: Option<&str>, fields: &Fields) -> Html {
     let known = subject.and_then(|subject| asked.visit.console.schema(subject, None, None).ok()).unwrap_or_default();
     let kind = fields.text("type").unwrap_or(&known.subject.kind);
+    // A field that was emptied stays empty.
+    let references = fields.whole("uses").unwrap_or_else(|| known.reference_lines.join("\n"));
     html! {
         @if subject.is_none() {
             label for="subject" { "Subject " span.note { "orders-value is for the values of the topic orders" } }
@@ -185,7 +191,7 @@ fn schema(asked: &Asked, subject: Option<&str>, fields: &Fields) -> Html {
         label for="schema" { "Schema" }
         textarea #schema name="schema" rows="16" required spellcheck="false" { (fields.text("schema").unwrap_or(&known.text)) }
         label for="uses" { "References " span.note { "one per line: NAME=SUBJECT:VERSION" } }
-        textarea #uses name="uses" rows="2" spellcheck="false" { (typed(fields, "uses")) }
+        textarea #uses name="uses" rows="2" spellcheck="false" { (references) }
     }
 }
 

@@ -75,13 +75,14 @@ pub(super) fn is_offered(link: &str, actions: Actions<'_>) -> bool {
     !CLUSTER_PAGES.contains(&page) || actions.may(Action::DescribeCluster)
 }
 
-/// The whole document.
-pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Settings) -> Html {
+/// The whole document. Unless it `refreshes`, the live part is shown once, like the rest.
+pub(crate) fn frame(address: &Address, page: &Page, refreshes: bool, visit: &Visit, settings: &Settings) -> Html {
     let parts = address.parts();
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
     let here = parts.first().map_or_else(|| "/".to_owned(), |part| format!("/{part}"));
     let menu = MENU.iter().filter(|(path, ..)| is_offered(path, Actions(&*visit.permissions)));
-    let is_live = !page.live.clone().into_string().is_empty();
+    let has_live_part = !page.live.clone().into_string().is_empty();
+    let is_live = has_live_part && refreshes;
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -104,6 +105,7 @@ pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Se
                     p #stale role="alert" hidden { "The broker is not responding. This page may be out of date." }
                     @if let Some(notice) = &visit.notice { p.warning role="status" { (notice) } }
                     @if is_live { div #live data-live=(address.with(&[("part", "live")])) { (page.live) } }
+                    @else if has_live_part { div { (page.live) } }
                     (page.still)
                 }
                 footer {

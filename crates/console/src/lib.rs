@@ -344,7 +344,9 @@ impl Asked {
         let markup = if self.address.text("part").is_some() {
             page.live.clone()
         } else {
-            frame(&self.address, page, &self.visit, self.site.settings())
+            // The script shows no other status, and would say that the broker is not responding.
+            let refreshes = status.is_success() || matches!(status, StatusCode::NOT_FOUND | StatusCode::FORBIDDEN);
+            frame(&self.address, page, refreshes, &self.visit, self.site.settings())
         };
         (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], markup.into_string()).into_response()
     }

@@ -139,7 +139,7 @@ fn preview(asked: &Asked, status: StatusCode, change: &Change, effect: &Effect, 
                 input #confirm name="confirm" required autocomplete="off" autocapitalize="none" spellcheck="false" autofocus;
             }
             div.buttons {
-                button.danger[warns] type="submit" { (verb(change)) }
+                @if !effect.will_be_refused { button.danger[warns] type="submit" { (verb(change)) } }
                 button.plain type="submit" name="edit" value="yes" formnovalidate { "Back to the form" }
                 a href=(home(change)) { "Cancel" }
             }

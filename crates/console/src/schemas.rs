@@ -45,6 +45,9 @@ pub struct Schema {
     pub text: String,
     /// Its references: `SUBJECT version N`.
     pub uses: Vec<String>,
+    /// Its references as the form takes them: `NAME=SUBJECT:VERSION`.
+    #[serde(skip)]
+    pub reference_lines: Vec<String>,
     /// The ids of schemas that reference it.
     pub used_by: Vec<i64>,
     /// The text of the version that it is compared with.

@@ -75,6 +75,10 @@ pub(super) fn one(pages: &Pages, name: &str, version: Option<i32>, with: Option<
         compatibility: text(&config["compatibilityLevel"]),
         versions: numbers(&versions),
         text: laid_out(&text(&described["schema"])),
+        reference_lines: uses
+            .clone()
+            .map(|uses| format!("{}={}:{}", text(&uses["name"]), text(&uses["subject"]), uses["version"]))
+            .collect(),
         uses: uses.map(|uses| format!("{} version {}", text(&uses["subject"]), uses["version"])).collect(),
         used_by: numbers(&used_by),
         before: before.transpose()?,
@@ -118,19 +122,23 @@ pub(super) fn register(
     let newest = versions.ok().and_then(|versions| versions.as_array()?.last()?.as_i64());
     let request = Request::Compatible { subject, version: None, schema: new, normalize: false, verbose: true };
     let answer = ask(pages, request).map_err(refused)?;
+    if answer["is_compatible"] == false {
+        let reasons = answer["messages"].as_array().into_iter().flatten().map(text);
+        return Ok(Effect {
+            says: vec![format!("The schema cannot be registered. Change it, or the compatibility level of {name}.")],
+            warnings: reasons.map(|reason| format!("Incompatible, so the registry will reject it: {reason}")).collect(),
+            will_be_refused: true,
+            ..Effect::default()
+        });
+    }
+
     let says = match newest {
         Some(newest) => {
             format!("The schema becomes the version of {name} after {newest}, unless it is already registered.")
         }
         None => format!("{name} is a new subject, and this is its first version."),
     };
-    let warnings = if answer["is_compatible"] == false {
-        let reasons = answer["messages"].as_array().into_iter().flatten().map(text);
-        reasons.map(|reason| format!("Incompatible, so the registry will reject it: {reason}")).collect()
-    } else {
-        Vec::new()
-    };
-    Ok(Effect { says: vec![says], warnings, ..Effect::default() })
+    Ok(Effect { says: vec![says], ..Effect::default() })
 }
 
 /// `NAME=SUBJECT:VERSION`

@@ -12,7 +12,7 @@ use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::holds::print_notes;
 use crate::output::{print, print_json};
-use crate::units::setting;
+use crate::units::{setting, tiny_retention_warning};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -61,6 +61,9 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
         Err(error) => return Err(error).tried(|| format!("creating topic '{name}'")),
     };
     if created.is_some() {
+        for warning in topic.configs.iter().filter_map(|(key, value)| tiny_retention_warning(key, value)) {
+            eprintln!("hanzo-stream: warning: {warning}");
+        }
         print_notes(&client, &HoldChange::of_new_topic(&topic.configs)).await;
         let subject = stream_admin::validation::subject_of_new_topic(&name, &topic.configs);
         crate::validation::warn_of_missing_schema(&client, &name, subject).await;

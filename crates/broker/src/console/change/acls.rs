@@ -24,6 +24,7 @@ pub(super) fn add(pages: &Pages, fields: &[AclFields], executes: bool) -> Result
     let (mut acls, mut after, mut effect) = (parse(fields)?, before.clone(), Effect::default());
     for acl in &mut acls {
         normalize(acl)?;
+        effect.warnings.extend(wildcard_warning(acl));
         after.add(binding(acl));
         effect.says.push(format!("{}: {}.", if exists(pages, acl) { "Exists already" } else { "New ACL" }, text(acl)));
     }
@@ -260,6 +261,19 @@ fn normalize(acl: &mut Acl) -> Result<(), String> {
         acl.host = java_address(address);
     }
     Ok(())
+}
+
+/// Groups, transactional ids and users can have a `*` in their names, so such an ACL is not refused.
+fn wildcard_warning(acl: &Acl) -> Option<String> {
+    let (prefix, _) = acl.name.split_once('*')?;
+    if acl.name == "*" && acl.pattern_type == PatternType::Literal {
+        return None;
+    }
+    let advice = match prefix {
+        "" => "Only the literal name * matches every name.".to_owned(),
+        prefix => format!("For the names that begin with {prefix}, enter that and choose prefixed."),
+    };
+    Some(format!("The * in {} is no wildcard, and matches only a * in a name. {advice}", acl.name))
 }
 
 fn exists(pages: &Pages, acl: &Acl) -> bool {

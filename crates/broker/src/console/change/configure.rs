@@ -6,6 +6,7 @@ use stream_admin::loss::LossCounter;
 use stream_admin::purge::state_loss_warning;
 use stream_admin::retention::{ConfigLevel, Retention, disables_tiering, effective_value};
 use stream_admin::validation::subject_after;
+use stream_admin::units::tiny_retention_warning;
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
 use stream_console::{Effect, Refused};
 use stream_security::acl::{Operation, ResourceType};
@@ -40,6 +41,9 @@ pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: 
         let note = "min.insync.replicas is above the replication factor: acks=all fails as soon as one replica is out of sync.";
         effect.says.push(note.to_owned());
     }
+    // A note, because the loss below is the warning, if there are records to lose.
+    let tiny = changes.iter().filter_map(|change| tiny_retention_warning(&change.name, change.value.as_deref()?));
+    effect.says.extend(tiny.map(|note| format!("Note: {note}.")));
     effect.warnings.extend(state_loss_warning(topic, &changes).map(|warning| format!("With this change {warning}.")));
     if sees_values {
         add_loss(pages, &pages.client(), topic, (&entries, &changes), &mut effect)?;

@@ -49,7 +49,9 @@ fn apply(pages: &Pages, change: &Change, pinned: Option<&Pinned>, executes: bool
         }
         Change::Configure { topic, configuration } => configure::configure(pages, topic, configuration, executes),
         Change::AddPartitions { topic, partitions } => topics::add_partitions(pages, topic, *partitions, executes),
-        Change::Purge { topic, partition } => topics::purge(pages, topic, *partition, ends(topic), executes),
+        Change::Purge { topic, partition, before } => {
+            topics::purge(pages, topic, (*partition, before.as_deref()), ends(topic), executes)
+        }
         Change::DeleteTopic { topic } => topics::delete(pages, topic, executes),
         Change::Produce { topic, record } => produce::produce(pages, topic, record, executes),
         Change::ResetOffsets { group, topic, partition, to } => {

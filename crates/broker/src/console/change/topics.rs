@@ -6,8 +6,11 @@ use stream_admin::hold_change::HoldChange;
 use stream_admin::holds::{purge_warning, topic_deletion_warning};
 use stream_admin::impact::Impact;
 use stream_admin::loss::{LossCounter, LossEstimate};
+use stream_admin::purge::{LATE_RECORDS, parse_before};
 use stream_admin::retention::Retention;
 use stream_admin::validation::{find_missing_schemas, subject_of_new_topic};
+use stream_admin::time::format_moment;
+use stream_admin::units::tiny_retention_warning;
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
 use stream_console::{Effect, Missing, Refused};
 use stream_metadata::deletion_protection;
@@ -60,7 +63,10 @@ pub(super) fn create(
     says.extend(configuration.iter().map(|(key, value)| format!("{key}: {}", shown(key, value))));
     // The topic may exist by now, so this must not fail.
     says.extend(hold_notes(&pages.client(), &HoldChange::of_new_topic(&configuration)).unwrap_or_default());
-    let mut effect = Effect { says, ..Effect::default() };
+    let warnings = configuration.iter().filter_map(|(key, value)| tiny_retention_warning(key, value));
+    let warnings = warnings.map(|warning| format!("With this configuration, {warning}.")).collect();
+
+    let mut effect = Effect { says, warnings, ..Effect::default() };
     add_schema_check(pages, topic, subject_of_new_topic(topic, &configuration), &mut effect);
     Ok(effect)
 }
@@ -100,12 +106,14 @@ pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, execut
 pub(super) fn purge(
     pages: &Pages,
     name: &str,
-    partition: Option<i32>,
+    (partition, before): (Option<i32>, Option<&str>),
     ends: Option<&BTreeMap<i32, i64>>,
     executes: bool,
 ) -> Result<Effect, Refused> {
     authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
     check_deletable(pages, name)?;
+    let before = before.map(|text| parse_before(text, pages.broker.clock.wall().0)).transpose();
+    let before = before.map_err(|reason| Refused::from(sentence(&reason)))?;
     let client = pages.client();
     let topic = run(stream_admin::purge::partitions_to_purge(&client, name, partition))?;
     let what = partition.map_or_else(|| format!("topic {name}"), |index| format!("partition {name}-{index}"));
@@ -117,22 +125,30 @@ pub(super) fn purge(
         }
     }
     let is_offline = topic.partitions.iter().any(|partition| partition.leader < 0);
-    if executes {
-        let purged = try_run(stream_admin::purge::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic, ends))?
-            .map_err(admin_refusal);
-        purged.map_err(|refused| if is_offline { Refused::unavailable(refused.why) } else { refused })?;
-        return Ok(Effect { says: vec![format!("Purged {what}.")], ..Effect::default() });
-    }
+
     // Before the estimate, so that this is an upper bound.
     let ends = match ends {
         Some(ends) => Some(ends.clone()),
-        None if is_offline => None,
-        None => run(stream_admin::purge::plan_purge(&client, &topic))?,
+        None if is_offline || (executes && before.is_none()) => None,
+        None => run(stream_admin::purge::plan_purge(&client, &topic, before))?,
     };
-    let mut estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
-    if let Some(ends) = &ends {
-        estimate.deletion.limit_to(ends);
+    // Without its offsets, a purge by time would count and delete every record.
+    if before.is_some() && ends.is_none() {
+        return Err(Refused::unavailable(
+            "Nothing was deleted, because some partitions are offline or did not respond.",
+        ));
     }
+    let what = before.map_or_else(|| what.clone(), |before| format!("{what} before {}", format_moment(before)));
+    let late_records = before.map(|_| sentence(LATE_RECORDS));
+    if executes {
+        let client = pages.client_within(CHANGE_WAIT_MAX);
+        let purged = try_run(stream_admin::purge::purge(&client, &topic, ends.as_ref()))?.map_err(admin_refusal);
+        purged.map_err(|refused| if is_offline { Refused::unavailable(refused.why) } else { refused })?;
+        let says = [format!("Purged {what}.")].into_iter().chain(late_records).collect();
+        return Ok(Effect { says, ..Effect::default() });
+    }
+
+    let estimate = run(LossCounter::new(&client).of_purge(&topic, ends.as_ref()))?;
     let mut impact = Impact::default();
     let loss = format!("Purging {what} deletes {}", lost(&estimate));
     let mut warnings = vec![deletion_warning(pages, name, &loss, &estimate, true, &mut impact)];
@@ -142,8 +158,9 @@ pub(super) fn purge(
     if is_offline {
         warnings.push("The purge fails while a partition is offline. Wait for it, or purge single partitions.".into());
     }
+    let stays = "The topic, its configuration and the committed offsets of groups stay, and so do records that arrive after this preview.";
     Ok(Effect {
-        says: vec!["The topic, its configuration and the committed offsets of groups stay, and so do records that arrive after this preview.".to_owned()],
+        says: late_records.into_iter().chain([stays.to_owned()]).collect(),
         pinned: ends.map(|ends| (name.to_owned(), ends)).into_iter().collect(),
         warnings,
         impact,
