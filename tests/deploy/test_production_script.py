@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from confluent_kafka import Producer
 from cryptography import x509
 
 from lib.broker import REPOSITORY, release_binary
@@ -48,6 +49,12 @@ def test_the_files_of_machines_pass_the_brokers_check_also_after_a_renewal(tmp_p
     for host in ("kafka-1", "10.0.0.3", "kafka-4"):
         assert names(out / host / "node.pem") == {host, "kafka.example", "10.0.0.9"}
 
+    assert run(DEPLOY / "production", "user", out, "billing").returncode == 0
+    assert "\nschema.registry.url=https://kafka-1:8081,https://kafka-2:8081,https://10.0.0.3:8081\n" in (out / "billing.properties").read_text()
+    lines = (out / "billing.librdkafka.conf").read_text().splitlines()
+    # librdkafka checks every key, and loads the CA, before it connects.
+    Producer({**dict(line.split("=", 1) for line in lines if line and not line.startswith("#")), "bootstrap.servers": ""})
+
     for file in out.glob("*/*"):
         file.write_text(file.read_text().replace("/etc/hanzo-stream", str(file.parent)))
     for file in [out / "clone.properties", *out.glob("*/server.properties")]:
@@ -76,6 +83,8 @@ def test_helms_certificate_is_renewed_with_its_names_and_without_the_passwords(t
 
     assert run(DEPLOY / "production", "user", out, "billing").returncode == 0
     assert "bootstrap.servers=orders.shop.svc:9092\n" in (out / "billing.properties").read_text()
+    for file in ("billing.properties", "billing.librdkafka.conf"):
+        assert "schema.registry.url=https://orders-schema-registry.shop.svc:8081\n" in (out / file).read_text()
     for user in ("billing", "admin", "../billing"):
         assert run(DEPLOY / "production", "user", out, user).returncode == 2
 
