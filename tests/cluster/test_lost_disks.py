@@ -37,7 +37,7 @@ def test_forgetting_a_directory_resets_only_partitions_without_another_replica(o
         assert ask(cluster, 1, "FindCoordinator", 3, key=group, key_type=0).error_code == 0
     assert committed(cluster, lost) == 100, "the disk may still come back"
 
-    cluster.command("cluster", "log-dirs", "--forget", str(disk), "--broker", "1")
+    cluster.command("cluster", "log-dirs", "--forget", str(disk), "--broker", "1", "--yes")
     wait_for(lambda: committed(cluster, lost) == 0, 60, "the offset of the lost partition is reset")
     wait_for_isr(cluster, {1, 2, 3}, copied)
     assert [topic for topic in replicas if committed(cluster, topic) != 100] == [lost]
@@ -59,7 +59,7 @@ def test_a_coordinator_keeps_the_offsets_of_replicated_partitions_on_its_forgott
     start(cluster, 1)
     wait_for_isr(cluster, {1, 2, 3}, "__consumer_offsets")
     cluster.lead("__consumer_offsets", 1)
-    cluster.command("cluster", "log-dirs", "--forget", str(disk), "--broker", "1")
+    cluster.command("cluster", "log-dirs", "--forget", str(disk), "--broker", "1", "--yes")
     wait_for_isr(cluster, {1, 2, 3})
     assert committed(cluster) == 100
 

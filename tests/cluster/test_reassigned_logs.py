@@ -65,7 +65,7 @@ def test_the_last_copy_survives_an_unclean_election_and_a_move(cluster):
     start(cluster, 2)
 
     def elects() -> bool:
-        cluster.run("cluster", "elect-leaders", "--unclean", "--topic", TOPIC, broker=2)
+        cluster.run("cluster", "elect-leaders", "--unclean", "--yes", "--topic", TOPIC, broker=2)
         return (2, {2}) in states(cluster)
 
     wait_for(elects, 60, lambda: states(cluster), every=0.3)

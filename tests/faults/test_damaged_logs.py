@@ -87,7 +87,7 @@ def test_a_flipped_bit_costs_only_its_batch_and_only_when_that_is_accepted(node,
     assert "offsets 20 to 29" in report and "dry run" in report
     with node.connect() as connection:
         assert [fetch(connection, "orders", offset).error_code for offset in (19, 20, 30)] == [0, KAFKA_STORAGE_ERROR, 0]
-    accepted = json.loads(node.command("cluster", "accept-loss", "orders-0", "--output", "json"))
+    accepted = json.loads(node.command("cluster", "accept-loss", "orders-0", "--yes", "--output", "json"))
     assert accepted["holes"] == [{"first": 20, "last": 29, "transactions": []}]
     assert read_committed(node.client(), ORDERS) == [*VALUES[:20], *VALUES[30:], b"after"]
     assert "no records of orders-0 are known to be lost" in node.command("cluster", "accept-loss", "orders-0")

@@ -161,7 +161,7 @@ def test_groups_read_what_is_written_after_a_disk_was_given_up(two_disks, tmp_pa
             broker.process.wait(10)
             broker.start()
     if metric(broker, "kafka_offline_partitions"):
-        assert log_dirs(broker, "--forget", second).returncode == 0
+        assert log_dirs(broker, "--forget", second, "--yes").returncode == 0
         wait_for(lambda: metric(broker, "kafka_offline_partitions") == 0, 30, "the partitions to begin anew")
     with Connection(broker.bootstrap, 30) as connection:
         expected = [0 if partition in lost else 500 for partition in range(PARTITIONS)]
@@ -187,7 +187,7 @@ def test_a_disk_that_was_taken_off_the_list_is_given_up(two_disks):
     assert terminal.finish() == 1
     assert "with the records of 2 partitions" in log_dirs(broker, "--forget", second, "--dry-run").stdout
     assert KAFKA_STORAGE_ERROR in write_to_all(broker, topic)
-    assert log_dirs(broker, "--forget", second).stdout.startswith(f"log directory {second} of broker 1 is abandoned; ")
+    assert log_dirs(broker, "--forget", second, "--yes").stdout.startswith(f"log directory {second} of broker 1 is abandoned; ")
     wait_for(lambda: metric(broker, "kafka_offline_partitions") == 0, 30, "the partitions to begin anew")
     assert write_to_all(broker, topic) == [0] * PARTITIONS
     before = values(broker, topic)

@@ -105,7 +105,7 @@ def test_a_disk_beyond_repair_is_given_up(broker):
     second = broker.log_dirs[1]
     chmod("-R a-w", second)
     broker.start()
-    assert log_dirs(broker, "--forget", second, "--broker", "1").returncode == 0
+    assert log_dirs(broker, "--forget", second, "--broker", "1", "--yes").returncode == 0
     wait_for(lambda: write_to_all(broker, TOPIC) == [0] * 4, 60, "every partition takes records")
     assert metric(broker, "kafka_offline_log_directories") == 0
 

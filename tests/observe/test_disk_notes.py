@@ -95,7 +95,7 @@ def test_a_retention_without_closed_segments_is_noted(start):
         send(node, topic, seconds_ago=5 * 3600)
         for _ in range(5):
             send(node, topic, MIB // 2)
-    node.command("configs", "alter", "--topic", "by-time", "--set", "retention.ms=1h")
+    node.command("configs", "alter", "--topic", "by-time", "--set", "retention.ms=1h", "--yes")
     send(node, node.create_topic("young", config=hour))
 
     check_notes_and_advice(node, "segments-do-not-roll", {"by-time", "by-size"})

@@ -63,7 +63,7 @@ def validated(deployment, name: str, **config: str) -> str:
 
 
 def expire_all(deployment, topic: str, end: int) -> None:
-    deployment.command("configs", "alter", "--topic", topic, "--set", "retention.ms=1")
+    deployment.command("configs", "alter", "--topic", topic, "--set", "retention.ms=1", "--yes")
     with deployment.connect(deployment.leader_of(topic)) as connection:
         wait_for(lambda: offset_for(connection, topic, EARLIEST).offset == end, 60, "retention")
 
@@ -140,7 +140,7 @@ def test_a_compacted_record_stops_ageing(deployment, topic_name):
         send(deployment, topic, [GOOD], hours_ago=hours, keys=[key])
     commit(deployment, group, topic, 0)
     assert known(deployment, group)["lag_seconds"] > 4 * 3600
-    deployment.command("configs", "alter", "--topic", topic, "--set", "cleanup.policy=compact")
+    deployment.command("configs", "alter", "--topic", topic, "--set", "cleanup.policy=compact", "--yes")
     wait_for(lambda: known(deployment, group)["lag_seconds"] < 2 * 3600, 30, "the age of the record that is left", every=0.2)
 
 

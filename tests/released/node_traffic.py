@@ -147,7 +147,7 @@ def repair_logs(cluster: Deployment, expect: Expect) -> None:
         for topic in ("repaired", "lost"):
             fetch(connection, topic, 10)
     wait_for_hole(cluster, "lost")
-    wait_for(lambda: cluster.run("cluster", "accept-loss", "lost-0").returncode == 0, SECONDS, "the loss is accepted", every=0.5)
+    wait_for(lambda: cluster.run("cluster", "accept-loss", "lost-0", "-y").returncode == 0, SECONDS, "the loss is accepted", every=0.5)
     cluster.command("cluster", "set-aside", "--delete-all")
     cluster.command("topics", "delete", "lost", "--yes")
     expect(76, 77, 126, 127)
@@ -171,7 +171,7 @@ def report_replicas(cluster: Deployment, expect: Expect) -> None:
         for topic in ("beginning", "forced"):
             fetch(connection, topic, 0)
     wait_for_hole(cluster, "forced")
-    cluster.command("cluster", "accept-loss", "forced-0", "--force")
+    cluster.command("cluster", "accept-loss", "forced-0", "--force", "-y")
     expect("AcceptsLoss", "LosesBeginning")
     cluster.command("topics", "purge", "beginning", "--yes")
     expect("DeletedBelow")

@@ -72,7 +72,7 @@ def test_no_consumer_skips_its_hole_until_the_loss_is_accepted(recording, tmp_pa
         assert [name in listed for name in recorded["set_aside"]] == [True, True]
 
         wait_for_hole(node, "orders")
-        report = json.loads(node.command("cluster", "accept-loss", "orders-0", "--output", "json"))
+        report = json.loads(node.command("cluster", "accept-loss", "orders-0", "--yes", "--output", "json"))
         assert [(hole["first"], hole["last"]) for hole in report["holes"]] == [(10, 19)]
         assert read_committed(node.client(), ORDERS) == [*intact, b"new"]
     assert node.unexpected_complaints() == []

@@ -70,11 +70,12 @@ def test_an_accepted_loss_with_exactly_the_documented_permissions(own_production
     cluster.allow("alice", "--cluster", "--operation", "Alter")
     assert "TOPIC_AUTHORIZATION_FAILED" in cluster.run("cluster", "accept-loss", "orders-0", user="alice").stderr
     cluster.allow("alice", "--topic", "orders", "--operation", "Describe")
-    for flags in (["--dry-run"], []):
+    assert "confirm with --yes" in cluster.run("cluster", "accept-loss", "orders-0", user="alice").stderr
+    for flags in (["--dry-run"], ["--yes"]):
         done = cluster.run("cluster", "accept-loss", "orders-0", *flags, user="alice")
         assert "lost: offsets 10 to 19" in done.stdout, done
     assert audit.changes(cluster, "AcceptLoss") == ["User:alice partition orders-0 offsets=10-19 force=false"]
 
     # The command goes to all three replicas.
-    cluster.command("cluster", "accept-loss", "replicated-0")
+    cluster.command("cluster", "accept-loss", "replicated-0", "--yes")
     assert len(audit.changes(cluster, "AcceptLoss")) == 2

@@ -54,7 +54,7 @@ def offsets(node, start: int = 0) -> list[int]:
 
 
 def accept_loss(node, *flags: str) -> dict:
-    return json.loads(node.command("cluster", "accept-loss", "events-0", "--output", "json", *flags))
+    return json.loads(node.command("cluster", "accept-loss", "events-0", "--yes", "--output", "json", *flags))
 
 
 def ranges(lost: list[dict]) -> list[range]:

@@ -70,7 +70,7 @@ def test_a_forgotten_disk_is_refilled_with_its_commits_and_schemas(node, bucket)
         last = manifests(bucket)[-1]
         node.create_topic(name)
         wait_for(lambda last=last: manifests(bucket)[-1] > last, SECONDS, "a checkpoint")
-    node.command("cluster", "log-dirs", "--forget", str(disk))
+    node.command("cluster", "log-dirs", "--forget", str(disk), "--yes")
     node.command("cluster", "status", "--wait")
 
     assert committed(node, "orders") == 2
@@ -124,7 +124,7 @@ def test_retention_deletes_the_old_records_of_a_restored_quiet_topic(node):
     node.brokers[1].settings["hanzo.retention.grace.ms"] = "0"
     assert len([file for disk in node.brokers[1].log_dirs for file in disk.glob("orders-0/*.log")]) == 5
     node.start()
-    node.command("topics", "alter", "orders", "--config", f"retention.ms={3 * DAY_MS}")
+    node.command("topics", "alter", "orders", "--config", f"retention.ms={3 * DAY_MS}", "--yes")
     wait_for(lambda: log_start(node) == 4, SECONDS, "only today's record is left")
 
 

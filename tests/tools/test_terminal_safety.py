@@ -57,7 +57,7 @@ def test_clearing_a_key_asks_at_a_terminal(node, topic_name, key, value, command
     assert key not in node.command("configs", "describe", "--topic", topic)
 
 
-def test_only_a_loss_at_a_terminal_is_asked_about(node):
+def test_only_a_loss_is_asked_about(node):
     topic = old_records(node, "asked", 3, {})
     alter = ["configs", "alter", "--topic", topic, "--set"]
     status, shown = at_terminal(node, "configs", "alter", "--all-brokers", "--set", "log.retention.ms=1d", answer="n")
@@ -67,7 +67,7 @@ def test_only_a_loss_at_a_terminal_is_asked_about(node):
     status, shown = at_terminal(node, "topics", "purge", topic, answer="n")
     assert status == 1 and "up to 1,000 records" in shown, shown
     assert at_terminal(node, *alter, "retention.ms=2d", "--yes")[0] == 0
-    script = node.run(*alter, "retention.ms=1d")
+    script = node.run(*alter, "retention.ms=5d")
     assert (script.returncode, script.stderr) == (0, "")
 
 

@@ -60,7 +60,7 @@ def test_a_hole_outlives_a_rollback(tmp_path, lost, stop, accepts):
             wait_for_problems(node, DAMAGED)
             assert read_errors(node) == [KAFKA_STORAGE_ERROR if offset == lost else 0 for offset in (0, 10, 20)]
 
-        report = json.loads(node.command("cluster", "accept-loss", "orders-0", "--output", "json"))
+        report = json.loads(node.command("cluster", "accept-loss", "orders-0", "--yes", "--output", "json"))
         assert report["holes"] == [{"first": lost, "last": lost + 9, "transactions": []}]
         for binary in (None, OLD):
             replace(binary)

@@ -1,23 +1,27 @@
-//! The whole file.
+//! The whole catalog.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use crate::acl::AclDeclaration;
 use crate::credential::Credential;
 use crate::dead_letter::{DeadLetter, DeadLetterTopic};
 use crate::error::CatalogError;
-use crate::fields::{Fields, list, map};
+use crate::fields::{Fields, list, map, text};
 use crate::group::GroupDeclaration;
+use crate::merge::{CatalogFile, merge};
 use crate::naming::NamingPolicy;
 use crate::queue::QueueDeclaration;
 use crate::quota::QuotaDeclaration;
 use crate::schema::{SchemaDeclaration, SchemaEvolution, in_order};
 use crate::topic::{TopicDeclaration, VALUE_SUFFIX, Validation};
-use crate::yaml::{self, Node, Position};
+use crate::yaml::{self, Node, Position, Value};
 
 /// What must exist, and who may reach it. Every name in it follows its `naming`.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
+    /// `cluster`
+    pub cluster: Option<ClusterDeclaration>,
     /// `naming`
     pub naming: NamingPolicy,
     /// `dead_letter`
@@ -42,8 +46,17 @@ pub struct Catalog {
     parts: Vec<&'static str>,
 }
 
+/// The only cluster that a catalog is for.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClusterDeclaration {
+    /// Where the id is.
+    pub at: Position,
+    /// The cluster id.
+    pub id: String,
+}
+
 /// The keys of a file.
-const PARTS: [&str; 10] = [
+const PARTS: [&str; 11] = [
     "naming",
     "dead_letter",
     "topics",
@@ -54,6 +67,7 @@ const PARTS: [&str; 10] = [
     "acls",
     "quotas",
     "schema_evolution",
+    "cluster",
 ];
 
 impl Catalog {
@@ -62,10 +76,28 @@ impl Catalog {
     /// # Errors
     /// The first thing that is wrong, with its place.
     pub fn parse(text: &str) -> Result<Catalog, CatalogError> {
-        let root = yaml::parse(text)?;
-        let fields = Fields::of(&root, "a catalog", &PARTS)?;
+        Catalog::parse_files(&[CatalogFile { name: "", directory: Path::new(""), text }])
+    }
+
+    /// Reads several files as one catalog. The rules of each, such as `naming`, hold for all.
+    ///
+    /// # Errors
+    /// The first thing that is wrong, or in which two files conflict, with its place.
+    pub fn parse_files(files: &[CatalogFile<'_>]) -> Result<Catalog, CatalogError> {
+        let mut root = Node { at: Position::start(0), value: Value::Null };
+        for (index, file) in files.iter().enumerate() {
+            // Before the merge, which would call a file that is no catalog a conflict.
+            let tree = yaml::parse(index, file.text)?;
+            Fields::of(&tree, "a catalog", &PARTS)?;
+            merge(files, &[], &mut root, tree)?;
+        }
+        Catalog::of_tree(&root)
+    }
+
+    fn of_tree(root: &Node) -> Result<Catalog, CatalogError> {
+        let fields = Fields::of(root, "a catalog", &PARTS)?;
         let parts = PARTS.into_iter().filter(|part| fields.node(part).is_some()).collect();
-        let mut catalog = Catalog { parts, ..Catalog::default() };
+        let mut catalog = Catalog { parts, cluster: cluster(root)?, ..Catalog::default() };
         if let Some(node) = fields.node("naming") {
             catalog.naming = NamingPolicy::parse(node)?;
         }
@@ -184,6 +216,16 @@ impl Catalog {
             return Ok(());
         }
         self.naming.check_topic(name).map_err(|problem| CatalogError::new(at, problem))
+    }
+}
+
+/// Unlike other keys, an empty `cluster` is an error: a template that failed to fill it in must not lift the guard.
+fn cluster(root: &Node) -> Result<Option<ClusterDeclaration>, CatalogError> {
+    let Some(entry) = map(root, "a catalog")?.iter().find(|entry| entry.key == "cluster") else { return Ok(None) };
+
+    match text(&entry.node, "cluster") {
+        Ok(id) if !id.is_empty() => Ok(Some(ClusterDeclaration { at: entry.node.at, id: id.to_owned() })),
+        _ => Err(CatalogError::new(entry.at, "cluster must be the id that 'hanzo-stream cluster status' prints")),
     }
 }
 

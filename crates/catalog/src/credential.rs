@@ -16,6 +16,8 @@ pub struct Credential {
     pub username: String,
     /// Where the password is; none for somebody who proves who they are in another way.
     pub password: Option<PasswordSource>,
+    /// Where `password_file` is given. Its path is relative to that file.
+    pub password_at: Position,
     /// Topics to read from.
     pub read: Vec<String>,
     /// Topics to write to.
@@ -68,6 +70,7 @@ impl Credential {
             at: fields.at,
             username: username.to_owned(),
             password,
+            password_at: place("password_file"),
             read: names("read")?,
             write: names("write")?,
             groups: names("groups")?,

@@ -1,4 +1,4 @@
-//! Topics as code: one YAML file says what must exist and who may reach it.
+//! Topics as code: YAML files say what must exist and who may reach it.
 //!
 //! [`Catalog::parse`] reads the text strictly: an unknown key, a repeated one or a value of the wrong kind is an error
 //! with its line and column. Nothing is read from files or the environment here: of a password the catalog knows where
@@ -16,6 +16,7 @@ mod doubts;
 mod error;
 mod fields;
 mod group;
+mod merge;
 mod name_rules;
 mod naming;
 mod queue;
@@ -30,13 +31,14 @@ mod yaml;
 pub use access::{AccessResource, DeclaredAcl, DeclaredOperation};
 pub use acl::AclDeclaration;
 pub use archive::ArchiveDeclaration;
-pub use catalog::Catalog;
+pub use catalog::{Catalog, ClusterDeclaration};
 pub use config::{is_group_setting, is_topic_setting, topic_default};
 pub use credential::{Credential, PasswordSource};
 pub use dead_letter::{DeadLetter, DeadLetterTopic, dead_letter_retention_ms};
 pub use doubts::CatalogWarning;
 pub use error::CatalogError;
 pub use group::GroupDeclaration;
+pub use merge::CatalogFile;
 pub use name_rules::NameRules;
 pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use queue::QueueDeclaration;

@@ -41,6 +41,8 @@ pub struct SchemaDeclaration {
     pub schema_type: Option<&'static str>,
     /// The schema itself.
     pub source: SchemaSource,
+    /// Where `file` is given. Its path is relative to that catalog file.
+    pub source_at: Position,
     /// Registered schemas that it uses.
     pub references: Vec<ReferenceDeclaration>,
     /// Which changes of it are allowed; none is the registry's default.
@@ -97,6 +99,7 @@ impl SchemaDeclaration {
             subject: subject.to_owned(),
             schema_type,
             source,
+            source_at: fields.node("file").map_or(at, |node| node.at),
             references,
             compatibility: compatibility(fields)?,
             is_lenient: fields.optional_flag("lenient")?,

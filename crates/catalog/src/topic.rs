@@ -63,10 +63,14 @@ pub struct TopicDeclaration {
     pub config: BTreeMap<String, String>,
     /// The field of an event that its key is.
     pub key: Option<String>,
-    /// The file of its schema, relative to the catalog's.
+    /// The file of its schema.
     pub schema: Option<String>,
+    /// Where `schema` is given. Its path is relative to that file.
+    pub schema_at: Position,
     /// Files of schemas that it uses, each after those that it uses itself.
     pub references: Vec<String>,
+    /// Where `references` are given. Their paths are relative to that file.
+    pub references_at: Position,
     /// Which changes of its schema are allowed; none is the registry's default.
     pub compatibility: Option<Compatibility>,
     /// What happens to an event that the schema does not allow.
@@ -194,7 +198,9 @@ impl TopicDeclaration {
             config,
             key: fields.text("key")?.map(str::to_owned),
             schema,
+            schema_at: place("schema"),
             references,
+            references_at: place("references"),
             compatibility,
             validation,
             is_validation_declared: fields.node("validation").is_some(),
@@ -215,7 +221,9 @@ impl TopicDeclaration {
             config: BTreeMap::new(),
             key: None,
             schema: None,
+            schema_at: at,
             references: Vec::new(),
+            references_at: at,
             compatibility: None,
             validation: Validation::Off,
             is_validation_declared: false,

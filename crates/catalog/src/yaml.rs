@@ -11,12 +11,14 @@ use stream_types::limits::{CATALOG_BYTES_MAX, CATALOG_DEPTH_MAX};
 
 use crate::error::CatalogError;
 
-/// A place in the file, both numbers from 1.
+/// A place in one of a catalog's files.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Position {
-    /// The line.
+    /// The file's index among those of the catalog.
+    pub file: usize,
+    /// The line, from 1.
     pub line: usize,
-    /// The column, in characters.
+    /// The column, in characters from 1.
     pub column: usize,
 }
 
@@ -27,10 +29,12 @@ impl fmt::Display for Position {
 }
 
 impl Position {
-    pub(crate) const START: Position = Position { line: 1, column: 1 };
+    pub(crate) fn start(file: usize) -> Position {
+        Position { file, line: 1, column: 1 }
+    }
 
-    fn of(marker: Marker) -> Position {
-        Position { line: marker.line().max(1), column: marker.col() + 1 }
+    fn of(file: usize, marker: Marker) -> Position {
+        Position { file, line: marker.line().max(1), column: marker.col() + 1 }
     }
 }
 
@@ -78,20 +82,20 @@ enum Open {
     Map { at: Position, entries: Vec<Entry>, key: Option<(Position, String)>, key_lines: BTreeMap<String, usize> },
 }
 
-/// Reads the one document of `text`. An empty text is [`Value::Null`].
-pub(crate) fn parse(text: &str) -> Result<Node, CatalogError> {
+/// Reads the one document of `text`, which is the catalog's file of that index. An empty text is [`Value::Null`].
+pub(crate) fn parse(file: usize, text: &str) -> Result<Node, CatalogError> {
     if text.len() > CATALOG_BYTES_MAX {
         let problem = format!("the file has {} bytes, at most {CATALOG_BYTES_MAX} are read", text.len());
-        return Err(CatalogError::new(Position::START, problem));
+        return Err(CatalogError::new(Position::start(file), problem));
     }
     let mut tree = Tree { open: Vec::new(), root: None };
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| {
-            CatalogError::new(Position::of(*error.marker()), format!("this is not YAML: {}", error.info()))
+            CatalogError::new(Position::of(file, *error.marker()), format!("this is not YAML: {}", error.info()))
         })?;
-        tree.take(event, Position::of(span.start))?;
+        tree.take(event, Position::of(file, span.start))?;
     }
-    Ok(tree.root.unwrap_or(Node { at: Position::START, value: Value::Null }))
+    Ok(tree.root.unwrap_or(Node { at: Position::start(file), value: Value::Null }))
 }
 
 struct Tree {
@@ -181,7 +185,7 @@ mod tests {
     use super::*;
 
     fn refused(text: &str) -> String {
-        parse(text).unwrap_err().to_string()
+        parse(0, text).unwrap_err().to_string()
     }
 
     fn show(node: &Node) -> String {
@@ -204,7 +208,7 @@ mod tests {
             ("a: [1, 'null', ~]\nb: {c: \"d e\"}\nc:\n", r#"{a=["1" "null" ~] b={c="d e"} c=~}"#),
             ("---\n- yes\n- 08\n...\n", r#"["yes" "08"]"#),
         ] {
-            assert_eq!(show(&parse(text).unwrap()), expected, "{text:?}");
+            assert_eq!(show(&parse(0, text).unwrap()), expected, "{text:?}");
         }
     }
 
@@ -239,8 +243,8 @@ mod tests {
             assert!(found.contains(expected), "{text:?}: {found}");
         }
         assert!(refused(&("[".repeat(20) + &"]".repeat(20))).contains("lists and mappings are nested more than"));
-        assert!(parse(&"[".repeat(100_000)).is_err());
+        assert!(parse(0, &"[".repeat(100_000)).is_err());
         assert!(refused(&"a".repeat(CATALOG_BYTES_MAX + 1)).contains("bytes, at most"));
-        assert!(parse(&"- 1\n".repeat(30_000)).is_ok());
+        assert!(parse(0, &"- 1\n".repeat(30_000)).is_ok());
     }
 }

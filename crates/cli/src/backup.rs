@@ -10,8 +10,9 @@ use stream_client::{BackupRequest, Broker, Client, clock};
 use stream_types::ErrorCode;
 use tokio::task::JoinSet;
 
+use crate::cluster_name::ClusterName;
 use crate::command::exit_code;
-use crate::confirm::{DRY_RUN, confirm};
+use crate::confirm::{DRY_RUN, can_ask, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{Rows, print, print_json};
@@ -188,8 +189,9 @@ async fn take_over(arguments: &TakeoverArguments) -> Result<(), CliError> {
             false => print(&format!("would {what}\n{DRY_RUN}")),
         };
     }
-    if !arguments.yes {
-        confirm(&what)?;
+    if !arguments.yes && can_ask() {
+        let cluster = ClusterName::of(&arguments.connection, &arguments.connection.silent_client()?).await?;
+        confirm(&cluster, &what)?;
     }
     let result = send_to_any(&arguments.connection, request, "taking over").await?;
     if arguments.connection.is_json() {

@@ -1,4 +1,6 @@
-//! A question before something is lost, for people at a terminal.
+//! A question before something is lost, for people at a terminal. It names the cluster.
+//!
+//! Without a terminal, a command named delete or purge is its own confirmation. Any other that destroys records needs `--yes`.
 //!
 //! A prompt can stay open for hours. So the preview is computed again after a yes, and shown again if it has become materially worse.
 
@@ -6,6 +8,7 @@ use std::io::{self, IsTerminal};
 
 use stream_admin::impact::Impact;
 
+use crate::cluster_name::ClusterName;
 use crate::error::CliError;
 use crate::output::escaped;
 
@@ -42,11 +45,14 @@ impl Preview {
 }
 
 /// Shows a preview and asks, until the confirmed one still holds.
-pub(crate) async fn confirm_preview(preview: impl AsyncFn() -> Result<Preview, CliError>) -> Result<(), CliError> {
+pub(crate) async fn confirm_preview(
+    cluster: &ClusterName,
+    preview: impl AsyncFn() -> Result<Preview, CliError>,
+) -> Result<(), CliError> {
     let mut shown = Box::pin(preview()).await?;
     while let Some(question) = &shown.question {
         shown.print();
-        confirm(question)?;
+        confirm(cluster, question)?;
         let now = Box::pin(preview()).await?;
         if now.question.is_none() || still_holds(&shown.impact, &now.impact) {
             break;
@@ -54,6 +60,24 @@ pub(crate) async fn confirm_preview(preview: impl AsyncFn() -> Result<Preview, C
         shown = now;
     }
     Ok(())
+}
+
+/// Confirms a change that destroys records, although its command is not named delete or purge.
+pub(crate) async fn confirm_destruction(
+    cluster: &ClusterName,
+    preview: impl AsyncFn() -> Result<Preview, CliError>,
+) -> Result<(), CliError> {
+    if can_ask() {
+        return confirm_preview(cluster, preview).await;
+    }
+
+    let preview = Box::pin(preview()).await?;
+    let Some(question) = &preview.question else { return Ok(()) };
+    preview.print();
+    Err(CliError::refused(
+        format!("{cluster}: {question}"),
+        "there is no terminal to prompt at; nothing was changed: confirm with --yes",
+    ))
 }
 
 /// Whether a confirmation of `shown` covers the change as it is `now`. If not, it says why, and the caller asks again.
@@ -69,11 +93,11 @@ pub(crate) fn can_ask() -> bool {
 }
 
 /// Asks whether to do it. Where nobody is there to answer, the command is the answer.
-pub(crate) fn confirm(what: &str) -> Result<(), CliError> {
+pub(crate) fn confirm(cluster: &ClusterName, what: &str) -> Result<(), CliError> {
     if !can_ask() {
         return Ok(());
     }
-    eprint!("{}? [y/N] ", escaped(what));
+    eprint!("{cluster}: {}? [y/N] ", escaped(what));
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).map_err(|error| CliError::local("reading the answer", &error))?;
     match answer.trim().to_ascii_lowercase().as_str() {

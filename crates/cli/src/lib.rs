@@ -7,6 +7,7 @@ mod acls;
 mod backup;
 mod catalog;
 mod cluster;
+mod cluster_name;
 mod command;
 mod completions;
 mod configs;

@@ -13,8 +13,12 @@ pub(crate) fn properties_file(named: Option<&Path>, profile: Option<&str>) -> Re
     if let Some(path) = named {
         return Ok(Some(path.to_owned()));
     }
-    let of_all = || std::env::var(VARIABLE).ok().filter(|name| !name.is_empty());
-    profile.map(str::to_owned).or_else(of_all).map(|name| file(&name)).transpose()
+    name(profile).map(|name| file(&name)).transpose()
+}
+
+/// The profile that a command names, or that of every command.
+pub(crate) fn name(given: Option<&str>) -> Option<String> {
+    given.map(str::to_owned).or_else(|| std::env::var(VARIABLE).ok().filter(|name| !name.is_empty()))
 }
 
 /// The file of a profile; an error names the profiles that there are.

@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_catalog::{
-    AccessResource, Catalog, CatalogWarning, Credential, DeclaredOperation, NameRules, PasswordSource,
+    AccessResource, Catalog, CatalogError, CatalogWarning, ClusterDeclaration, Credential, DeclaredOperation,
+    NameRules, PasswordSource,
 };
 use stream_client::text_file;
 use stream_metadata::commands::DeclaredAcl;
@@ -22,6 +23,7 @@ use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits::CATALOG_BYTES_MAX;
 
 use super::classify::Warning;
+use super::environment::CLUSTER_ID_KEY;
 use super::error::ConfigError;
 use super::sasl::SaslSettings;
 use super::settings::{Settings, Source};
@@ -100,6 +102,7 @@ impl DeclaredAccess {
         match settings.text(CATALOG_KEY) {
             Some(path) => {
                 let catalog = access.read_catalog(Path::new(path), &settings.source(CATALOG_KEY), outside)?;
+                check_cluster(Path::new(path), &catalog, settings.text(CLUSTER_ID_KEY))?;
                 access.enforce(enforced, || NameRules::of(&catalog, enforced == "registered"));
             }
             None if enforced == "registered" => {
@@ -198,6 +201,18 @@ impl DeclaredAccess {
             _ => Ok(()),
         }
     }
+}
+
+/// Refuses a catalog that names another cluster. The data directory is compared with `hanzo.cluster.id` when it is opened.
+fn check_cluster(path: &Path, catalog: &Catalog, configured: Option<&str>) -> Result<(), ConfigError> {
+    let Some(ClusterDeclaration { at, id }) = &catalog.cluster else { return Ok(()) };
+
+    let problem = match configured {
+        Some(configured) if configured == id || configured.trim_end_matches('=') == id => return Ok(()),
+        Some(configured) => format!("the catalog is for cluster {id:?}, but {CLUSTER_ID_KEY} is {configured:?}"),
+        None => format!("the catalog is for cluster {id:?}; set {CLUSTER_ID_KEY} to the id of this broker's cluster"),
+    };
+    Err(ConfigError::Catalog { path: path.to_owned(), error: CatalogError { at: *at, problem } })
 }
 
 /// An ACL as people read it.

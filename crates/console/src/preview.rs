@@ -127,6 +127,7 @@ fn preview(asked: &Asked, status: StatusCode, change: &Change, effect: &Effect, 
     let warns = !effect.warnings.is_empty();
     let still = html! {
         h1 { "Preview" }
+        p.note { "Cluster " code { (asked.site.settings().cluster_id) } }
         @if let Some(why) = &effect.error { p.warning role="alert" { (inert(why)) } }
         (summary(effect))
         form.fields method="post" action=(asked.address.path()) {

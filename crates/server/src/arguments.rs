@@ -246,7 +246,7 @@ pub(crate) struct RestoreCommand {
 #[derive(Args)]
 pub(crate) struct RecoverQuorumCommand {
     /// Do not prompt for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     pub(crate) yes: bool,
 
     #[command(flatten)]

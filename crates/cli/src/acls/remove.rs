@@ -32,7 +32,7 @@ pub struct RemoveArguments {
     #[arg(long)]
     deny: bool,
     /// Remove the matching ACLs
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
     /// Only show what would be removed (the default without --yes)
     #[arg(long, conflicts_with = "yes")]

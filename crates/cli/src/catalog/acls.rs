@@ -23,8 +23,7 @@ pub(super) enum AclWork {
 }
 
 pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliError> {
-    let wanted =
-        declared(context.catalog).map_err(|error| CliError::usage(format!("{} {error}", context.path.display())))?;
+    let wanted = declared(context.catalog).map_err(|error| context.paths.error(&error))?;
     let found = match context.client.describe_acls(&AclFilter::ALL).await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) && !context.wishes.is_named => {
             let note = "ACLs are skipped: the brokers have no authorizer, so all requests are allowed; set authorizer.class.name on them";

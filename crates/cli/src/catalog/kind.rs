@@ -1,14 +1,13 @@
 //! The kinds of things that a file declares. A kind is a file here with `compare` and, for its [`Work`], `apply`; one line in each
 //! `match` below is its whole registration.
 
-use std::path::Path;
-
 use clap::ValueEnum;
 use stream_catalog::Catalog;
 use stream_client::{Client, Registry};
 use tokio::sync::OnceCell;
 
 use super::change::Change;
+use super::file::CatalogPaths;
 use super::{acls, discovery, groups, quotas, schemas, topics, users};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
@@ -49,8 +48,7 @@ pub(super) enum Work {
 pub(super) struct Context<'a> {
     pub(super) client: &'a Client,
     pub(super) catalog: &'a Catalog,
-    /// The file; passwords and schemas are relative to it.
-    pub(super) path: &'a Path,
+    pub(super) paths: CatalogPaths<'a>,
     pub(super) wishes: Wishes,
     /// Where the schema registry is, and what says how to log in there.
     pub(super) registry: Option<&'a str>,

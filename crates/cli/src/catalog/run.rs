@@ -11,16 +11,19 @@ use stream_client::Client;
 use tokio::sync::OnceCell;
 
 use super::change::{Action, Change};
+use super::file::CatalogPaths;
 use super::kind::{Comparison, Context, Kind, Wishes};
-use super::{file, permissions, trial};
+use super::{permissions, trial};
+use crate::cluster_name::ClusterName;
 use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
-use crate::output::{print, print_json};
+use crate::output::{escaped, print, print_json, quoted};
 
 const PLAN_EXAMPLES: &str = "\
 Examples:
   hanzo-stream plan topics.yaml
+  hanzo-stream plan teams/*.yaml production.yaml --profile production
   hanzo-stream plan topics.yaml --only topics,acls --prune
   hanzo-stream plan topics.yaml --detailed-exitcode --output json
       for scripts: exit status 5 when there are changes";
@@ -40,9 +43,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// What is compared with what.
 #[derive(Debug, Args)]
 struct WantedArguments {
-    /// The catalog: a YAML file of topics, groups, users, permissions and quotas
-    #[arg(value_hint = clap::ValueHint::FilePath)]
-    file: PathBuf,
+    /// The catalog: YAML files of topics, groups, users, permissions and quotas, which are merged
+    #[arg(required = true, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    files: Vec<PathBuf>,
     /// Only these kinds, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', value_name = "KIND")]
     only: Vec<Kind>,
@@ -89,31 +92,54 @@ pub struct ApplyArguments {
 }
 
 impl WantedArguments {
-    /// What has to be said again for the same changes.
-    fn options(&self) -> String {
+    fn paths(&self) -> CatalogPaths<'_> {
+        CatalogPaths(&self.files)
+    }
+
+    /// The merged files, and the cluster. A catalog that names another one is refused before anything is compared.
+    async fn read(&self, client: &Client) -> Result<(Catalog, ClusterName), CliError> {
+        let catalog = self.paths().read()?;
+        let cluster = ClusterName::of(&self.connection, client).await?;
+
+        if let Some(declared) = catalog.cluster.as_ref().filter(|declared| !cluster.has_id(&declared.id)) {
+            let reason = format!(
+                "the catalog is for cluster {}, but this is {cluster}; nothing was changed",
+                escaped(&declared.id)
+            );
+            return Err(CliError::refused(self.paths().place(declared.at), reason));
+        }
+        Ok((catalog, cluster))
+    }
+
+    /// The arguments with which a suggested command makes the same changes in the same cluster.
+    fn arguments(&self) -> String {
         let kinds: Vec<String> = self.only.iter().map(|kind| format!("{}s", kind.noun())).collect();
         let only = (!kinds.is_empty()).then(|| format!(" --only {}", kinds.join(",")));
         let replication = self.replication.map(|count| format!(" --replication {count}"));
         let prune = self.prune.then(|| " --prune".to_owned());
         let passwords = self.set_passwords.then(|| " --set-passwords".to_owned());
-        [only, prune, replication, passwords].into_iter().flatten().collect()
+        let registry = self.registry.as_ref().map(|url| format!(" --registry={}", quoted(url)));
+
+        let options: String = [only, prune, replication, passwords, registry].into_iter().flatten().collect();
+        format!("{}{options}{}", self.paths().arguments(), self.connection.flags())
     }
 }
 
 pub(crate) async fn plan(arguments: PlanArguments) -> Result<(), CliError> {
     let wanted = &arguments.wanted;
     let client = wanted.connection.client()?;
-    let plan = Plan::make(wanted, &file::read(&wanted.file)?, &client).await?;
+    let (catalog, cluster) = wanted.read(&client).await?;
+    let plan = Plan::make(wanted, &catalog, &client).await?;
+
     if wanted.connection.is_json() {
-        print_json(&plan.as_json(false))?;
+        print_json(&plan.as_json(&cluster, false))?;
         plan.check(&client).await?;
     } else {
-        print(&plan.text(&plan.undeclared_list()))?;
+        plan.print(&cluster, &plan.undeclared_list())?;
         plan.check(&client).await?;
-        let file = wanted.file.display();
         print(&match plan.changes.is_empty() {
             true => plan.nothing_to_do(wanted),
-            false => format!("{}; 'hanzo-stream apply {file}{}' does it\n", plan.summary("to "), wanted.options()),
+            false => format!("{}; 'hanzo-stream apply {}' does it\n", plan.summary("to "), wanted.arguments()),
         })?;
     }
     if arguments.detailed_exitcode && !plan.changes.is_empty() { Err(CliError::Differs) } else { Ok(()) }
@@ -125,7 +151,9 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
     }
     let wanted = &arguments.wanted;
     let client = wanted.connection.client()?;
-    let plan = confirmed(&arguments, &client).await?;
+    // Read once: a file may be a pipe, or be edited during the prompt.
+    let (catalog, cluster) = wanted.read(&client).await?;
+    let plan = confirmed(&arguments, &catalog, &cluster, &client).await?;
 
     // Its own user last, because a new password closes this command's connections.
     let own_user = client.username();
@@ -143,7 +171,7 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
         }
     }
     if wanted.connection.is_json() {
-        return print_json(&plan.as_json(true));
+        return print_json(&plan.as_json(&cluster, true));
     }
     print(&match plan.changes.is_empty() {
         true => plan.nothing_to_do(wanted),
@@ -152,18 +180,21 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
 }
 
 /// Prints the plan. If it is dangerous, asks until the confirmed one still holds.
-async fn confirmed(arguments: &ApplyArguments, client: &Client) -> Result<Plan, CliError> {
+async fn confirmed(
+    arguments: &ApplyArguments,
+    catalog: &Catalog,
+    cluster: &ClusterName,
+    client: &Client,
+) -> Result<Plan, CliError> {
     let wanted = &arguments.wanted;
-    // Read once: it may be a pipe, or be edited during the prompt.
-    let catalog = file::read(&wanted.file)?;
     let mut shown: Option<Plan> = None;
     loop {
-        let (plan, checked) = current(wanted, &catalog, client).await?;
+        let (plan, checked) = current(wanted, catalog, client).await?;
         if let Some(shown) = shown.take().filter(|shown| checked.is_ok() && shown.covers(&plan)) {
             return Ok(shown);
         }
         if !wanted.connection.is_json() {
-            print(&plan.text(&plan.undeclared_summary(wanted)))?;
+            plan.print(cluster, &plan.undeclared_summary(wanted))?;
         }
         checked?;
         let dangerous = plan.changes.iter().filter(|change| change.is_dangerous()).count();
@@ -179,7 +210,7 @@ async fn confirmed(arguments: &ApplyArguments, client: &Client) -> Result<Plan, 
                  with --yes",
                 changes(dangerous)
             );
-            return Err(CliError::refused(format!("applying {}", wanted.file.display()), reason));
+            return Err(CliError::refused(format!("applying {}", wanted.paths().name()), reason));
         }
         let all = plan.changes.len();
         let some = if dangerous == all {
@@ -187,7 +218,7 @@ async fn confirmed(arguments: &ApplyArguments, client: &Client) -> Result<Plan, 
         } else {
             format!(", {dangerous} of which may be destructive")
         };
-        confirm(&format!("make {}{some} (! or -)", changes(all)))?;
+        confirm(cluster, &format!("make {}{some} (! or -)", changes(all)))?;
         shown = Some(plan);
     }
 }
@@ -240,16 +271,18 @@ impl Plan {
         let context = Context {
             client,
             catalog,
-            path: &wanted.file,
+            paths: wanted.paths(),
             wishes,
             registry,
             connection,
             found_registry: OnceCell::new(),
         };
         let mut found = Comparison::default();
-        found.notes.extend(catalog.warnings().iter().map(|warning| format!("{} {warning}", wanted.file.display())));
+        for warning in catalog.warnings() {
+            found.notes.push(format!("{}: {}", wanted.paths().place(warning.at), warning.text));
+        }
         if catalog.is_empty() {
-            found.notes.push(format!("{} declares nothing", wanted.file.display()));
+            found.notes.push(format!("{} declares nothing", wanted.paths().name()));
         }
         for kind in Kind::value_variants() {
             if is_named && !wanted.only.contains(kind) {
@@ -257,7 +290,7 @@ impl Plan {
             }
             if !kind.is_in(catalog) {
                 if is_named {
-                    found.notes.push(format!("{} says nothing about {}s", wanted.file.display(), kind.noun()));
+                    found.notes.push(format!("{} says nothing about {}s", wanted.paths().name(), kind.noun()));
                 }
                 continue;
             }
@@ -323,17 +356,20 @@ impl Plan {
         Ok(())
     }
 
-    fn text(&self, undeclared: &str) -> String {
+    fn print(&self, cluster: &ClusterName, undeclared: &str) -> Result<(), CliError> {
+        // On standard error, because scripts parse the output.
+        eprintln!("plan for {cluster}");
+
         let mut text: String = self.changes.iter().map(Change::text).collect();
         if !self.undeclared.is_empty() {
             text.push_str(undeclared);
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
-        text
+        print(&text)
     }
 
     fn nothing_to_do(&self, wanted: &WantedArguments) -> String {
-        let file = wanted.file.display();
+        let file = wanted.paths().name();
         if self.has_extra_rights {
             return format!(
                 "nothing to do, but the users of {file} keep rights that it does not grant: see the notes\n"
@@ -365,8 +401,8 @@ impl Plan {
         }
         let phrase = |((part, noun), count)| format!("{part}{count} {noun}{}", if count == 1 { "" } else { "s" });
         let counts: Vec<String> = counts.into_iter().map(phrase).collect();
-        let (file, options) = (wanted.file.display(), wanted.options());
-        format!("not declared, and kept: {}; 'hanzo-stream plan {file}{options}' has the list\n", counts.join(", "))
+        let arguments = wanted.arguments();
+        format!("not declared, and kept: {}; 'hanzo-stream plan {arguments}' has the list\n", counts.join(", "))
     }
 
     /// `3 to create, 1 to alter`, or without the "to" what was done.
@@ -385,9 +421,10 @@ impl Plan {
         parts.join(", ")
     }
 
-    fn as_json(&self, is_applied: bool) -> Value {
+    fn as_json(&self, cluster: &ClusterName, is_applied: bool) -> Value {
         json!({
             "applied": is_applied,
+            "cluster": cluster.as_json(),
             "changes": self.changes.iter().map(Change::as_json).collect::<Vec<_>>(),
             "undeclared": self.undeclared.iter().map(Change::as_json).collect::<Vec<_>>(),
             "notes": self.notes,

@@ -16,7 +16,6 @@ use stream_security::sasl::scram::{ITERATIONS_MIN, ScramMechanism};
 use stream_types::ErrorCode;
 
 use super::change::{Action, Change, Difference};
-use super::file;
 use super::kind::{Comparison, Context, Kind, Work};
 use super::needed;
 use crate::error::{CliError, Tried};
@@ -47,8 +46,8 @@ pub(super) enum UserWork {
 pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliError> {
     let found = context.client.scram_users(None).await.tried(|| "reading users".to_owned())?;
     let password = |credential: &Credential, source: &PasswordSource| {
-        password(context, source).map_err(|problem| {
-            let place = format!("{} {}", context.path.display(), credential.at);
+        password(context, credential, source).map_err(|problem| {
+            let place = context.paths.place(credential.at);
             format!("{place}: user {} has no password: {problem}", credential.username)
         })
     };
@@ -92,7 +91,7 @@ async fn compare_passwords(
     for credential in declared {
         let Some(source) = &credential.password else { continue };
         let Some(user) = found.iter().find(|user| user.name == credential.username) else { continue };
-        if let Ok(secret) = password(context, source) {
+        if let Ok(secret) = password(context, credential, source) {
             passwords.push((user.name.clone(), secret));
         } else {
             compared.insert(user.name.clone(), Err(UNREADABLE));
@@ -193,14 +192,14 @@ fn differences(
 }
 
 /// The password as a broker with the same file reads it.
-fn password(context: &Context<'_>, source: &PasswordSource) -> Result<Secret, String> {
+fn password(context: &Context<'_>, credential: &Credential, source: &PasswordSource) -> Result<Secret, String> {
     let (text, place) = match source {
         PasswordSource::Environment(name) => {
             let text = std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))?;
             (text, format!("the environment variable {name}"))
         }
         PasswordSource::File(name) => {
-            let path = file::beside(context.path, name);
+            let path = context.paths.resolve(credential.password_at, name);
             let text = text_file::read_at_most(&path, PASSWORD_BYTES_MAX);
             (text.map_err(|error| format!("reading {}: {error}", path.display()))?, path.display().to_string())
         }

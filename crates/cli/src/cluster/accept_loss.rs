@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use stream_admin::impact::Impact;
 use stream_client::{AcceptLoss, Client, LossReport, LostOffsets};
 
-use crate::confirm::{Preview, can_ask, confirm_preview};
+use crate::cluster_name::ClusterName;
+use crate::confirm::{Preview, confirm_destruction};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{escaped, print, print_json};
@@ -28,7 +29,7 @@ pub struct AcceptLossArguments {
     /// Also give up records that a replica or the object store may still have
     #[arg(long)]
     force: bool,
-    /// Do not prompt for confirmation (scripts are never prompted)
+    /// Do not prompt for confirmation (needed without a terminal)
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -44,8 +45,9 @@ pub(crate) async fn run(arguments: AcceptLossArguments) -> Result<(), CliError> 
         )));
     };
     let (client, request) = (connection.client()?, AcceptLoss { topic, partition, dry_run, force, truncates: false });
-    if !dry_run && !yes && can_ask() {
-        confirm_preview(async || {
+    if !dry_run && !yes {
+        let cluster = ClusterName::of(&connection, &client).await?;
+        confirm_destruction(&cluster, async || {
             let report = ask_replicas(&client, &AcceptLoss { dry_run: true, ..request.clone() }).await?;
             let lines: Vec<String> = describe(&report).lines().map(str::to_owned).collect();
             let question = (!report.holes.is_empty()).then(|| format!("give up these records of {name}"));

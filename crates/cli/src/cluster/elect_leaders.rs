@@ -2,9 +2,13 @@
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{ClientError, Election};
+use stream_admin::impact::Impact;
+use stream_client::{Client, ClientError, Election};
 use stream_types::ErrorCode;
 
+use super::log_dirs::{offline, summary};
+use crate::cluster_name::ClusterName;
+use crate::confirm::{Preview, confirm_destruction};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{Rows, print_json};
@@ -35,6 +39,9 @@ pub struct ElectLeadersArguments {
     /// Elect an out-of-sync replica where no in-sync replica is left; may lose records
     #[arg(long, requires = "scope")]
     unclean: bool,
+    /// With --unclean: do not prompt for confirmation (needed without a terminal)
+    #[arg(short, long, requires = "unclean")]
+    yes: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -53,6 +60,12 @@ pub(crate) async fn run(arguments: ElectLeadersArguments) -> Result<(), CliError
             Some(indexes.into_iter().map(|index| (name.clone(), index)).collect::<Vec<_>>())
         }
     };
+
+    if arguments.unclean && !arguments.yes {
+        let cluster = ClusterName::of(&arguments.connection, &client).await?;
+        confirm_destruction(&cluster, async || preview_unclean(&client, &arguments).await).await?;
+    }
+
     let election = if arguments.unclean { Election::Unclean } else { Election::Preferred };
     let elected = client.elect_leaders(election, partitions.as_deref()).await.tried(tried)?;
     let mut rows = Rows::new(&["TOPIC", "PARTITION", "ELECTED"]);
@@ -82,4 +95,20 @@ pub(crate) async fn run(arguments: ElectLeadersArguments) -> Result<(), CliError
         rows.print_or("every partition is led by its preferred replica")?;
     }
     failed.tried(tried)
+}
+
+/// Names the partitions that an unclean election would change: those without a leader.
+async fn preview_unclean(client: &Client, arguments: &ElectLeadersArguments) -> Result<Preview, CliError> {
+    let mut topics = client.all_topics().await.tried(|| "electing leaders".to_owned())?;
+    topics.retain(|topic| arguments.topic.as_ref().is_none_or(|name| topic.name == *name));
+    if !arguments.partition.is_empty() {
+        for topic in &mut topics {
+            topic.partitions.retain(|partition| arguments.partition.contains(&partition.index));
+        }
+    }
+
+    let names = offline(&topics);
+    let question = (!names.is_empty())
+        .then(|| format!("elect an out-of-sync replica for {}, and lose the records that it lacks", summary(&names)));
+    Ok(Preview { lines: Vec::new(), question, impact: Impact::of(names) })
 }

@@ -6,7 +6,8 @@ use stream_admin::impact::Impact;
 use stream_client::{Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, LogDir, LogDirReplica, Topic};
 use stream_types::ErrorCode;
 
-use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
+use crate::cluster_name::ClusterName;
+use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_destruction};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{Rows, bytes, print, print_json};
@@ -37,7 +38,7 @@ pub struct LogDirsArguments {
     /// Abandon a missing log directory, and lose what neither another replica nor a backup has
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["partitions", "topic"])]
     forget: Option<String>,
-    /// With --forget: do not prompt for confirmation (scripts are never prompted)
+    /// With --forget: do not prompt for confirmation (needed without a terminal, if records are lost)
     #[arg(short, long, requires = "forget")]
     yes: bool,
     /// With --forget: show the partitions that would lose their records, and change nothing
@@ -97,7 +98,13 @@ async fn forget(client: &Client, brokers: &[i32], dir: &str, arguments: &LogDirs
             "abandon log directory {dir} of broker {broker}, with the records of {}, except what is backed up",
             summary(&names)
         );
-        Ok::<_, CliError>(Preview { lines: Vec::new(), question: Some(question), impact: Impact::of(names) })
+        // A script needs no --yes if other replicas lead every partition.
+        let is_asked = arguments.dry_run || can_ask() || !names.is_empty();
+        Ok::<_, CliError>(Preview {
+            lines: Vec::new(),
+            question: is_asked.then_some(question),
+            impact: Impact::of(names),
+        })
     };
     let is_json = arguments.connection.is_json();
     if arguments.dry_run {
@@ -107,8 +114,8 @@ async fn forget(client: &Client, brokers: &[i32], dir: &str, arguments: &LogDirs
             false => print(&format!("would {what}\n{DRY_RUN}")),
         };
     }
-    if !arguments.yes && can_ask() {
-        confirm_preview(preview).await?;
+    if !arguments.yes {
+        confirm_destruction(&ClusterName::of(&arguments.connection, client).await?, preview).await?;
     }
     client.alter_configs(&resource, &[change], false).await.map_err(refused)?;
     if is_json {
@@ -121,7 +128,7 @@ async fn forget(client: &Client, brokers: &[i32], dir: &str, arguments: &LogDirs
 }
 
 /// The partitions that nobody can read now, those of internal topics last.
-fn offline(topics: &[Topic]) -> Vec<String> {
+pub(super) fn offline(topics: &[Topic]) -> Vec<String> {
     let mut topics: Vec<&Topic> = topics.iter().collect();
     topics.sort_by_key(|topic| topic.is_internal);
     let mut names = Vec::new();
@@ -133,7 +140,7 @@ fn offline(topics: &[Topic]) -> Vec<String> {
 }
 
 /// Counts partitions, and names the first.
-fn summary(names: &[String]) -> String {
+pub(super) fn summary(names: &[String]) -> String {
     let shown = names.iter().take(SHOWN_MAX).cloned().collect::<Vec<_>>().join(", ");
     match names.len() {
         0 => "no partition".to_owned(),

@@ -15,6 +15,7 @@ use stream_client::{Client, Election, Reassignment};
 use tokio::time::Instant;
 
 use super::partitions;
+use crate::cluster_name::ClusterName;
 use crate::completions;
 use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
@@ -120,7 +121,8 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
         }
         let shown = shown.with_facts(reassign::min_isr_warnings(&client, &moves).await);
         let verb = if arguments.cancel { "cancel the reassignment of" } else { "reassign" };
-        confirm(&format!("{verb} {}", partitions(moves.len())))?;
+        let cluster = ClusterName::of(&arguments.connection, &client).await?;
+        confirm(&cluster, &format!("{verb} {}", partitions(moves.len())))?;
         planned = plan(&client, &goal, arguments.cancel, Some(&planned.sizes)).await?;
         if still_holds(&shown, &impact(&planned).with_facts(reassign::min_isr_warnings(&client, &moves).await)) {
             // These are among the confirmed moves. The others are no longer needed.

@@ -4,6 +4,7 @@ use clap::Args;
 use serde_json::json;
 use stream_client::{Broker, SetAsideCopy};
 
+use crate::cluster_name::ClusterName;
 use crate::confirm::{DRY_RUN, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -65,7 +66,8 @@ pub(crate) async fn run(arguments: SetAsideArguments) -> Result<(), CliError> {
         return if arguments.connection.is_json() { Ok(()) } else { print(DRY_RUN) };
     }
     if !arguments.yes && !found.is_empty() {
-        confirm(&format!("delete {}, which may be the only copy of their records", total(&found)))?;
+        let cluster = ClusterName::of(&arguments.connection, &client).await?;
+        confirm(&cluster, &format!("delete {}, which may be the only copy of their records", total(&found)))?;
     }
     let mut deleted = Found::new();
     for copies in found.chunk_by(|one, next| one.0.id == next.0.id) {

@@ -11,6 +11,7 @@ use stream_types::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use crate::acls::text::{description, operations, together};
+use crate::cluster_name::ClusterName;
 use crate::confirm::confirm;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -67,7 +68,7 @@ pub(crate) async fn run(arguments: UpgradeArguments) -> Result<(), CliError> {
     let mut stopped = Vec::new();
     if upgrades[0].from < MIN_ISR_LEVEL && upgrades[0].to >= MIN_ISR_LEVEL {
         stopped = partitions_that_would_stop(&client).await.tried(|| TRIED.to_owned())?;
-        review_stopped(&stopped, &arguments)?;
+        review_stopped(&client, &stopped, &arguments).await?;
     }
 
     let raised = upgrades.iter().filter(|upgrade| upgrade.from < upgrade.to);
@@ -104,7 +105,7 @@ async fn review_subnet_acls(client: &Client, arguments: &UpgradeArguments) -> Re
     if groups.is_empty() || arguments.dry_run || arguments.yes {
         return Ok(());
     }
-    confirm("upgrade, and allow these subnets")
+    confirm(&ClusterName::of(&arguments.connection, client).await?, "upgrade, and allow these subnets")
 }
 
 /// The partitions that accept acks=all now, and have fewer in-sync replicas than the new default of `min.insync.replicas`.
@@ -130,7 +131,7 @@ async fn partitions_that_would_stop(client: &Client) -> Result<Vec<String>, Clie
     Ok(stopped)
 }
 
-fn review_stopped(stopped: &[String], arguments: &UpgradeArguments) -> Result<(), CliError> {
+async fn review_stopped(client: &Client, stopped: &[String], arguments: &UpgradeArguments) -> Result<(), CliError> {
     if stopped.is_empty() {
         return Ok(());
     }
@@ -143,7 +144,7 @@ fn review_stopped(stopped: &[String], arguments: &UpgradeArguments) -> Result<()
     if arguments.dry_run || arguments.yes {
         return Ok(());
     }
-    confirm("upgrade, and stop these partitions")
+    confirm(&ClusterName::of(&arguments.connection, client).await?, "upgrade, and stop these partitions")
 }
 
 impl Upgrade {

@@ -9,7 +9,6 @@ use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, Resou
 use super::guard::{confirm_loss, warn_of_loss};
 use super::{ResourceArguments, Whose, quotas, what};
 use crate::completions;
-use crate::confirm::can_ask;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::holds::{hold_change, print_notes};
@@ -48,7 +47,7 @@ pub struct AlterArguments {
     /// Only validate the change
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Do not ask for confirmation if the change deletes records; scripts are never asked
+    /// Do not prompt if the change deletes records (needed without a terminal)
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -85,8 +84,8 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     for name in &unknown {
         eprintln!("note: there is no key '{name}'; `configs describe --all` shows the keys of {what}");
     }
-    if !arguments.dry_run && !arguments.yes && can_ask() {
-        confirm_loss(&client, &resource, &changes).await?;
+    if !arguments.dry_run && !arguments.yes {
+        confirm_loss(&arguments.connection, &client, &resource, &changes).await?;
     }
     let hold = hold_change(&client, &resource, &changes).await;
     client

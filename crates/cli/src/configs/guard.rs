@@ -6,20 +6,25 @@ use stream_admin::purge::state_loss_warning;
 use stream_client::{Client, ClientError, ConfigChange, ConfigResource, ResourceType};
 
 use super::what;
-use crate::confirm::{Preview, confirm_preview};
+use crate::cluster_name::ClusterName;
+use crate::confirm::{Preview, confirm_destruction};
+use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::loss::LossCounter;
 use crate::retention::{ConfigLevel, Retention, disables_tiering};
 
-/// Validates the changes, and asks at the terminal if they delete records.
+/// Validates the changes, and has them confirmed if they delete records.
 pub(crate) async fn confirm_loss(
+    connection: &ConnectionArguments,
     client: &Client,
     resource: &ConfigResource,
     changes: &[ConfigChange],
 ) -> Result<(), CliError> {
     let what = what(resource);
     client.alter_configs(resource, changes, true).await.tried(|| format!("altering the configuration of {what}"))?;
-    confirm_preview(async || Ok(preview(client, resource, changes).await)).await
+
+    let cluster = ClusterName::of(connection, client).await?;
+    confirm_destruction(&cluster, async || Ok(preview(client, resource, changes).await)).await
 }
 
 /// Prints on stderr what the changes delete.

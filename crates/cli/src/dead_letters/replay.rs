@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use stream_admin::dead_letters::{Destination, Outcome, Plan, REPLAY_GROUP, Replay, ReplayOptions, Selection, letters};
 
 use super::selection::{SelectionArguments, as_rows, none_such, none_yet};
+use crate::cluster_name::ClusterName;
 use crate::completions;
 use crate::confirm::confirm;
 use crate::connection::ConnectionArguments;
@@ -84,7 +85,8 @@ pub(crate) async fn run(arguments: ReplayArguments) -> Result<(), CliError> {
         };
     }
     if !arguments.yes {
-        confirm(&format!("replay {} to {}", letters(plan.counts.total()), plan.targets()))?;
+        let cluster = ClusterName::of(&arguments.connection, &client).await?;
+        confirm(&cluster, &format!("replay {} to {}", letters(plan.counts.total()), plan.targets()))?;
     }
     let outcome = replay.run(&client, options).await?;
     if is_json { report(&replay.plan, Some(&outcome)) } else { tell(options, &replay, &outcome) }?;

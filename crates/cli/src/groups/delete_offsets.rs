@@ -9,6 +9,7 @@ use stream_admin::impact::Impact;
 use stream_admin::offset_deletion::OffsetDeletion;
 use stream_client::Client;
 
+use crate::cluster_name::ClusterName;
 use crate::completions;
 use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
@@ -50,7 +51,8 @@ pub(crate) async fn run(arguments: DeleteOffsetsArguments) -> Result<(), CliErro
     let mut partitions = show(&deletions, is_json)?;
     if !arguments.dry_run {
         while !arguments.yes && can_ask() {
-            confirm(&format!("delete the offsets of group '{group}' in {}", arguments.topic.join(", ")))?;
+            let cluster = ClusterName::of(&arguments.connection, &client).await?;
+            confirm(&cluster, &format!("delete the offsets of group '{group}' in {}", arguments.topic.join(", ")))?;
             let now = plan(&client, &arguments).await?;
             if still_holds(&impact(&deletions), &impact(&now)) {
                 break;

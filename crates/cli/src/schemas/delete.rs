@@ -7,6 +7,7 @@ use serde_json::json;
 use stream_admin::validation::subject_deletion_warning;
 use stream_client::{Registry, VersionChoice};
 
+use crate::cluster_name::ClusterName;
 use crate::completions;
 use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
 use crate::error::{CliError, Tried};
@@ -64,7 +65,8 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     let prompts = !arguments.yes && can_ask();
     if prompts {
         print_address(&registry);
-        confirm_preview(async || {
+        let cluster = ClusterName::of_registry(&arguments.registry.connection, &registry).await;
+        confirm_preview(&cluster, async || {
             let versions = versions(&registry, &arguments, &what).await?;
             let mut preview = Box::pin(validation_warnings(&registry, &arguments)).await;
             preview.lines.insert(0, format!("note: this deletes {}", named(&versions)));

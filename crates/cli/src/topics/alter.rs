@@ -7,7 +7,7 @@ use stream_client::{ConfigChange, ConfigOperation, ConfigResource};
 
 use crate::completions;
 use crate::configs::guard::{confirm_loss, warn_of_loss};
-use crate::confirm::{DRY_RUN, can_ask};
+use crate::confirm::DRY_RUN;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::holds::{hold_change, print_notes};
@@ -36,7 +36,7 @@ pub struct AlterArguments {
     /// Reset a configuration to its default; may be repeated
     #[arg(long, value_name = "KEY", add = ArgValueCandidates::new(completions::keys))]
     delete_config: Vec<String>,
-    /// Do not ask for confirmation if the change deletes records; scripts are never asked
+    /// Do not prompt if the change deletes records (needed without a terminal)
     #[arg(short, long)]
     yes: bool,
     /// Validate the change and show what it deletes, without making it
@@ -66,8 +66,8 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     if !changes.is_empty() {
         let resource = ConfigResource::topic(name);
-        if !dry_run && !arguments.yes && can_ask() {
-            confirm_loss(&client, &resource, &changes).await?;
+        if !dry_run && !arguments.yes {
+            confirm_loss(&arguments.connection, &client, &resource, &changes).await?;
         }
         let hold = hold_change(&client, &resource, &changes).await;
         client.alter_configs(&resource, &changes, dry_run).await.tried(|| format!("altering topic '{name}'"))?;

@@ -14,6 +14,7 @@ use stream_client::{Client, ConfigResource, Topic};
 use stream_types::ErrorCode;
 use stream_wire::ApiKey;
 
+use crate::cluster_name::ClusterName;
 use crate::completions;
 use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
 use crate::connection::ConnectionArguments;
@@ -70,7 +71,8 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         return dry_run(&client, &arguments, &topics).await;
     }
     if !arguments.yes && can_ask() {
-        confirm_preview(async || {
+        let cluster = ClusterName::of(&arguments.connection, &client).await?;
+        confirm_preview(&cluster, async || {
             for topic in &topics {
                 check_same_topic(&client, topic).await?;
             }

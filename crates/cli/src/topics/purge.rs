@@ -10,6 +10,7 @@ use stream_admin::purge::{LATE_RECORDS, check_same_topic, parse_before, partitio
 use stream_client::{Client, Topic, wall_millis};
 
 use super::delete::check_deletable;
+use crate::cluster_name::ClusterName;
 use crate::completions;
 use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
 use crate::connection::ConnectionArguments;
@@ -72,7 +73,8 @@ pub(crate) async fn run(arguments: PurgeArguments) -> Result<(), CliError> {
             ends
         }
         Some(ends) if prompts => {
-            confirm_preview(async || preview(&client, &topic, &ends, before).await).await?;
+            let cluster = ClusterName::of(&arguments.connection, &client).await?;
+confirm_preview(&cluster, async || preview(&client, &topic, &ends, before).await).await?;
             purge(&client, &topic, Some(&ends)).await?
         }
         ends => {

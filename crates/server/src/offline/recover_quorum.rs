@@ -67,7 +67,8 @@ pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Resu
             return Ok(());
         }
         Confirmation::Prompt => {
-            confirm(&format!("Make node {id} the sole voter? This cannot be undone."))?;
+            let cluster = node.image.cluster_id();
+            confirm(&format!("Make node {id} the sole voter of cluster {cluster}? This cannot be undone."))?;
             // A voter may have come back during the prompt.
             check_stopped()?;
         }

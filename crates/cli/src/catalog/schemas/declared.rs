@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_catalog::{ReferenceDeclaration, SchemaDeclaration, SchemaSource, TopicDeclaration};
+use stream_catalog::{Position, ReferenceDeclaration, SchemaDeclaration, SchemaSource, TopicDeclaration};
 use stream_client::{NewSchema, SchemaReference, SchemaType};
 
 use super::references::{LinkedFile, NEWEST};
@@ -46,7 +46,7 @@ pub(super) fn subjects(context: &Context<'_>) -> Result<Vec<DeclaredSubject>, Cl
             continue;
         };
         if !is_same_text(&first.schema.text, &subject.schema.text) {
-            let (path, name) = (context.path.display(), subject.name);
+            let (path, name) = (context.paths.name(), subject.name);
             return Err(CliError::usage(format!(
                 "{path} declares two different schemas for the subject {name}; keep one"
             )));
@@ -64,16 +64,20 @@ fn is_same_text(one: &str, other: &str) -> bool {
 
 fn of_topic(context: &Context<'_>, topic: &TopicDeclaration) -> Result<Vec<DeclaredSubject>, CliError> {
     let Some(name) = &topic.schema else { return Ok(Vec::new()) };
-    let link = |name: &str, listed: &[LinkedFile]| {
-        LinkedFile::link(name, read(context, name, None)?, listed).map_err(|problem| {
+    let link = |at: Position, name: &str, listed: &[LinkedFile]| {
+        LinkedFile::link(name, read(context, at, name, None)?, listed).map_err(|problem| {
             CliError::refused(format!("checking the schema {name} of topic {}", topic.name), problem)
         })
     };
     let mut parts: Vec<LinkedFile> = Vec::new();
     for name in &topic.references {
-        parts.push(link(name, &parts)?);
+        parts.push(link(topic.references_at, name, &parts)?);
     }
-    let schema = if parts.is_empty() { read(context, name, None)? } else { link(name, &parts)?.schema };
+    let schema = if parts.is_empty() {
+        read(context, topic.schema_at, name, None)?
+    } else {
+        link(topic.schema_at, name, &parts)?.schema
+    };
     let subject = |name, schema: NewSchema, level| DeclaredSubject {
         name,
         is_lenient: (schema.schema_type == SchemaType::Json).then_some(true),
@@ -86,9 +90,9 @@ fn of_topic(context: &Context<'_>, topic: &TopicDeclaration) -> Result<Vec<Decla
     Ok(parts.into_iter().map(|part| subject(part.subject, part.schema, None)).chain([own]).collect())
 }
 
-/// The schema of a file; its language is what the file's ending says, unless it is `named`.
-fn read(context: &Context<'_>, name: &str, named: Option<SchemaType>) -> Result<NewSchema, CliError> {
-    let path = file::beside(context.path, name);
+/// The schema of a file that the catalog names at `at`; its language is what the file's ending says, unless it is `named`.
+fn read(context: &Context<'_>, at: Position, name: &str, named: Option<SchemaType>) -> Result<NewSchema, CliError> {
+    let path = context.paths.resolve(at, name);
     let wrong = |problem: String| CliError::usage(format!("the schema {}: {problem}", path.display()));
     let text = file::schema_text(&path).map_err(|error| wrong(error.to_string()))?;
     let schema_type = named
@@ -106,7 +110,7 @@ fn read_declared(context: &Context<'_>, declared: &SchemaDeclaration) -> Result<
     let references: Vec<SchemaReference> = declared.references.iter().map(reference).collect();
     let named = SchemaType::ALL.into_iter().find(|known| declared.schema_type == Some(known.name()));
     match &declared.source {
-        SchemaSource::File(name) => Ok(NewSchema { references, ..read(context, name, named)? }),
+        SchemaSource::File(name) => Ok(NewSchema { references, ..read(context, declared.source_at, name, named)? }),
         // A catalog names the language of each text in it.
         SchemaSource::Text(text) => {
             Ok(NewSchema { schema_type: named.unwrap_or(SchemaType::Json), text: text.clone(), references })

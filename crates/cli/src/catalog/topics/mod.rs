@@ -58,7 +58,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     for topic in &declared {
         if is_own_state(&topic.name) {
             let problem = format!("{} is an internal topic; remove it from topics", topic.name);
-            return Err(CliError::usage(format!("{} {}: {problem}", context.path.display(), topic.at)));
+            return Err(CliError::usage(format!("{}: {problem}", context.paths.place(topic.at))));
         }
     }
     let brokers = client.describe_cluster().await.tried(|| "counting brokers".to_owned())?.brokers;
@@ -68,7 +68,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     if let Some(topic) = difference::too_replicated(&declared, &read, brokers) {
         let (replicas, plural) = (topic.replication.unwrap_or_default(), if brokers == 1 { "" } else { "s" });
         return Err(CliError::refused(
-            format!("{} {}", context.path.display(), topic.at),
+            context.paths.place(topic.at),
             format!(
                 "topic {} has replication factor {replicas}, but the cluster has {brokers} available broker{plural}; \
                  start more brokers, or give --replication {brokers}",
@@ -78,7 +78,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     }
     if let Some((topic, other)) = difference::collision(&declared, &read) {
         return Err(CliError::refused(
-            format!("{} {}", context.path.display(), topic.at),
+            context.paths.place(topic.at),
             format!("topic {} collides with {other}: Kafka treats '.' and '_' in names as the same", topic.name),
         ));
     }

@@ -8,6 +8,7 @@ use serde_json::json;
 use stream_client::{Client, DescribedTransaction};
 
 use super::shown;
+use crate::cluster_name::ClusterName;
 use crate::confirm::{DRY_RUN, can_ask, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -70,7 +71,7 @@ pub(super) async fn run(arguments: AbortArguments) -> Result<(), CliError> {
         return report_dry_run(&arguments, &what, Some(&owner.transactional_id), owner.producer_id);
     }
     if !arguments.yes && can_ask() {
-        confirm(&what)?;
+        confirm(&ClusterName::of(&arguments.connection, &client).await?, &what)?;
         let now = client.describe_transaction(&owner.transactional_id).await.tried(|| TRIED.to_owned())?;
         check_abortable(&now)?;
         if (now.producer_id, now.start_time_ms) != (owner.producer_id, owner.start_time_ms) {
@@ -144,7 +145,7 @@ async fn abort_hanging(client: &Client, hanging: &OpenTransaction, arguments: &A
         return report_dry_run(arguments, &what, None, producer_id);
     }
     if !arguments.yes && can_ask() {
-        confirm(&what)?;
+        confirm(&ClusterName::of(&arguments.connection, client).await?, &what)?;
         // The marker would end whichever transaction the producer has open by now.
         let start_offset = producer.transaction_start_offset.unwrap_or(-1);
         if find(client, &producer.topic, producer.partition, start_offset).await?.owner.is_some() {
