@@ -7,7 +7,7 @@ use stream_client::{Client, ClientError, ConfigChange, ConfigResource, ResourceT
 
 use super::what;
 use crate::cluster_name::ClusterName;
-use crate::confirm::{Preview, confirm_destruction};
+use crate::confirm::{Preview, can_ask, confirm_destruction};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::loss::LossCounter;
@@ -34,35 +34,43 @@ pub(crate) async fn warn_of_loss(client: &Client, resource: &ConfigResource, cha
 
 async fn preview(client: &Client, resource: &ConfigResource, changes: &[ConfigChange]) -> Preview {
     let mut preview = Preview::default();
-    if let Err(error) = add_warnings(client, resource, changes, &mut preview).await {
+    let needs_yes = add_warnings(client, resource, changes, &mut preview).await.unwrap_or_else(|error| {
         preview
             .warn(format!("this change may delete records, and they could not be counted: {}", short_reason(&error)));
-    }
-    if !preview.lines.is_empty() {
+        true
+    });
+
+    // A person is asked about every warning. A script is stopped only by a loss.
+    if needs_yes || (can_ask() && !preview.lines.is_empty()) {
         preview.question = Some(format!("alter the configuration of {} and delete these records", what(resource)));
     }
     preview
 }
 
+/// Returns whether records are, or may be, deleted. Turning tiering off does not count: `remote.log.delete.on.disable` has confirmed it.
 async fn add_warnings(
     client: &Client,
     resource: &ConfigResource,
     changes: &[ConfigChange],
     preview: &mut Preview,
-) -> Result<(), ClientError> {
+) -> Result<bool, ClientError> {
+    let mut deletes = false;
     let is_topic = resource.resource_type == ResourceType::Topic;
     if let Some(warning) = state_loss_warning(&resource.name, changes).filter(|_| is_topic) {
         preview.warn(warning);
+        deletes = true;
     }
     if !disables_tiering(changes) && !changes.iter().any(|change| Retention::depends_on(&change.name)) {
-        return Ok(());
+        return Ok(deletes);
     }
+
     let (level, topics) = match resource.resource_type {
         ResourceType::Topic => (ConfigLevel::Topic, vec![client.topic(&resource.name).await?]),
         ResourceType::Broker if resource.name.is_empty() => (ConfigLevel::Cluster, client.all_topics().await?),
         ResourceType::Broker => (ConfigLevel::Broker, client.all_topics().await?),
-        _ => return Ok(()),
+        _ => return Ok(deletes),
     };
+
     let mut counter = LossCounter::new(client);
     for topic in &topics {
         let name = &topic.name;
@@ -94,6 +102,7 @@ async fn add_warnings(
         for caveat in estimate.caveats() {
             preview.warn(format!("topic '{name}': {caveat}"));
         }
+        deletes |= estimate.is_loss() && !estimate.is_only_tiering;
     }
-    Ok(())
+    Ok(deletes)
 }

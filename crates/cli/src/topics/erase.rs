@@ -9,8 +9,9 @@ use stream_client::{Client, FetchedBatch};
 use stream_codec::batch::{RecordHeader, RecordView};
 use stream_schema::KEY_SCHEMA_HEADER;
 
+use crate::cluster_name::ClusterName;
 use crate::completions;
-use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
+use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_destruction};
 use crate::connection::ConnectionArguments;
 use crate::consume::filter::Filter;
 use crate::consume::selection::Selection;
@@ -59,7 +60,8 @@ pub(crate) async fn run(arguments: EraseArguments) -> Result<(), CliError> {
         return report_dry_run(&arguments, &plan);
     }
     if !arguments.yes {
-        confirm_preview(async || Ok(preview(&plan))).await?;
+        let cluster = ClusterName::of(&arguments.connection, &client).await?;
+        confirm_destruction(&cluster, async || Ok(preview(&plan))).await?;
     }
 
     if can_ask() && plan.values() > 0 {

@@ -74,7 +74,7 @@ pub(crate) async fn run(arguments: PurgeArguments) -> Result<(), CliError> {
         }
         Some(ends) if prompts => {
             let cluster = ClusterName::of(&arguments.connection, &client).await?;
-confirm_preview(&cluster, async || preview(&client, &topic, &ends, before).await).await?;
+            confirm_preview(&cluster, async || preview(&client, &topic, &ends, before).await).await?;
             purge(&client, &topic, Some(&ends)).await?
         }
         ends => {
