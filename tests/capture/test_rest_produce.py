@@ -118,22 +118,6 @@ def test_a_json_key_passes_the_key_check(site, topic_name):
     assert [result["error_code"] for result in results] == [None, 1, 1]
 
 
-def test_a_key_makes_an_uncommitted_request_503(tmp_path):
-    site = Site(OneNode(tmp_path, {"hanzo.rest.fail.uncommitted": "true"}))
-    try:
-        site.deployment.start()
-        topic = site.topic("logs", 2)
-        first, second, missing = ({"value": encoded(os.urandom(50_000)), "partition": partition} for partition in range(3))
-        site.deployment.command("configs", "alter", "--client", "rest", "--set", "producer_byte_rate=1")
-        site.deployment.sync()
-        assert [site.produce(topic, [record])[0]["error_code"] for record in (missing, first)] == [1, None]
-        refusal = site.rest().refused("POST", f"/topics/{topic}", {"records": [missing, first]})
-        assert refusal == (503, 503, "no record was acknowledged: the produce quota is exceeded")
-        assert [result["error_code"] for result in site.produce(topic, [first, second])] == [2, None]
-    finally:
-        site.deployment.kill()
-
-
 def test_binary_keys_select_the_partition_of_kafka_clients(site, topic_name):
     topic, keys, expected = site.topic(topic_name(), 5), [bytes([255, number]) for number in range(40)], {}
     producer = Producer({**site.deployment.client(), "partitioner": "murmur2"})
@@ -248,8 +232,11 @@ def test_a_produce_quota_applies(secured, topic_name):
     user = cluster.new_user()
     cluster.command("configs", "alter", "--user", user, "--set", "producer_byte_rate=1")
     cluster.allow(user, "--topic", topic, "--operation", "write")
-    first, second = (secured.produce(topic, [{"value": encoded(os.urandom(50_000))}], user)[0] for _ in range(2))
-    assert (first["offset"], second["error_code"], second["error"]) == (0, 2, "the produce quota is exceeded")
+    records = [{"value": encoded(os.urandom(50_000))}]
+    assert secured.produce(topic, records, user)[0]["offset"] == 0
+    status, response = secured.rest(user).ask("POST", f"/topics/{topic}", {"records": records})
+    [second] = response["offsets"]
+    assert (status, second["error_code"], second["error"]) == (503, 2, "the produce quota is exceeded")
     assert secured.produce(topic, [{"value": "admin"}])[0]["offset"] == 1
 
 
@@ -258,7 +245,7 @@ def test_every_acknowledged_record_survives_the_leader(secured, topic_name):
 
     def is_acknowledged(value: int) -> bool:
         status, response = secured.rest().ask("POST", f"/topics/{topic}", {"records": [{"value": value}]})
-        if status == 503 or response["offsets"][0]["error_code"] == 2:
+        if status == 503:
             return False
         assert response["offsets"][0]["error"] is None, response
         acknowledged[response["offsets"][0]["offset"]] = (None, b"%d" % value)

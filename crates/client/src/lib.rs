@@ -41,6 +41,7 @@ pub use admin::alter_configs::{ConfigChange, ConfigOperation};
 pub use admin::alter_partition_reassignments::{NewReplicas, RefusedReassignment};
 pub use admin::api_versions::OfferedVersions;
 pub use admin::backups::BackupRequest;
+pub use admin::check_partitions::{CheckPartitions, PartitionRefusal};
 pub use admin::client_quotas::{ClientQuotas, QuotaChange, QuotaEntity};
 pub use admin::compare_passwords::{PasswordQuery, PasswordVerdict};
 pub use admin::create_topics::{CreatedTopic, NewTopic};

@@ -95,7 +95,6 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.reassignment.throttles",
     "hanzo.registry.listener",
     "hanzo.replicas.max",
-    "hanzo.rest.fail.uncommitted",
     "hanzo.rest.listener",
     "hanzo.rest.queues",
     "hanzo.retention.grace.ms",

@@ -332,8 +332,6 @@ pub struct ServerConfig {
     pub capture: Option<CaptureSettings>,
     /// `hanzo.rest.listener`; none for off.
     pub rest_listener: Option<Endpoint>,
-    /// `hanzo.rest.fail.uncommitted`
-    pub rest_fails_uncommitted: bool,
     /// `hanzo.rest.queues`
     pub rest_serves_queues: bool,
     /// `hanzo.flush.policy`

@@ -25,18 +25,27 @@ impl<Token> Replica<Token> {
             self.gaps.lock().record_arrival(connection, header);
         }
 
-        let refusal = match self.reader() {
-            Some(_) if self.is_leading() => match self.mirror_refusal(false) {
-                Some(refusal) => refusal,
-                None => return Ok(()),
-            },
-            Some(_) => self.not_leading(),
-            None => Refusal::NotOpen,
-        };
+        let Some(refusal) = self.refusal_of_role() else { return Ok(()) };
         if let Some(header) = header {
             self.gaps.lock().note(now, header, &refusal);
         }
         Err(refusal)
+    }
+
+    /// Why a batch with acks=all would be rejected now, whatever its content.
+    pub fn refusal_of_acks_all(&self) -> Option<Refusal> {
+        self.refusal_of_role().or_else(|| {
+            let lacks_replicas = self.state.lock().leader().is_some_and(|leader| !leader.has_enough_replicas());
+            lacks_replicas.then_some(Refusal::NotEnoughReplicas)
+        })
+    }
+
+    fn refusal_of_role(&self) -> Option<Refusal> {
+        match self.reader() {
+            Some(_) if self.is_leading() => self.mirror_refusal(false),
+            Some(_) => Some(self.not_leading()),
+            None => Some(Refusal::NotOpen),
+        }
     }
 
     /// The caller has rejected an admitted batch with `error`. Call it before the producer's next batch is passed on.

@@ -243,6 +243,8 @@ kinds! {
     120 AppendPriorityRecords: Broker, ClusterAction, Exempt;
     /// Whether the receiver's replica of a partition has room for producers.
     121 ReplicaHasRoom: Broker, ClusterAction, Exempt;
+    /// Whether partitions would take a producer's records now, for their leader.
+    122 CheckPartitions: Broker, ByHandler, Apply;
     /// Which stamps of a dead-letter topic count. The request has the topic's name.
     124 StampRules: Broker, DescribeTopic, Apply;
     /// Whether the writers of dead letters may write their targets.

@@ -9,7 +9,7 @@ pub(super) fn write(families: &mut Families, stats: Option<&RestStats>) {
     for (status, count) in stats.iter().flat_map(|stats| &stats.responses) {
         family.integer(&[("status", &status.to_string())], *count);
     }
-    let help = "Records of REST produce requests with status 200, by result.";
+    let help = "Records of REST produce requests, by result.";
     let mut family = families.family("hanzo_rest_records_total", Kind::Counter, help);
     if let Some(stats) = stats {
         family.integer(&[("result", "committed")], stats.committed_records);

@@ -90,10 +90,6 @@ impl RestBackend for Backend {
         queues::serve(&self.broker, session, queue, request).await
     }
 
-    fn fails_uncommitted(&self) -> bool {
-        self.broker.config.rest_fails_uncommitted
-    }
-
     fn principal(&self, session: &Session) -> String {
         session.principal.encode()
     }

@@ -2,7 +2,8 @@
 //!
 //! - The caller is authenticated and authorized before its body is read.
 //! - Records are written by a Kafka client in the caller's name, so ACLs, quotas and validation apply as to any producer.
-//! - A 200 has the outcome of each record. Any other response means that none was sent, except the 503 of `hanzo.rest.fail.uncommitted`.
+//! - A 200 has the outcome of each record, and so has the 503 for a record that a retry may store. Any other response means that none
+//!   was sent.
 
 mod queue;
 mod request;
@@ -73,9 +74,6 @@ pub trait RestBackend: Send + Sync + 'static {
         request: QueueRequest,
     ) -> impl Future<Output = Result<QueueResponse, Refusal>> + Send;
 
-    /// `hanzo.rest.fail.uncommitted`
-    fn fails_uncommitted(&self) -> bool;
-
     /// The caller's principal, with all that its ACLs depend on. Callers with the same one share a producer.
     fn principal(&self, session: &Self::Session) -> String;
 
@@ -97,7 +95,7 @@ pub struct RestStats {
     pub responses: Vec<(u16, u64)>,
     /// Records that were acknowledged.
     pub committed_records: u64,
-    /// Records that got an error within a 200.
+    /// Records that got an error of their own.
     pub failed_records: u64,
     /// Open connections.
     pub connections: usize,
@@ -191,11 +189,7 @@ impl<B: RestBackend> Service<B> {
         let topic_id = self.backend.admit(&session, topic)?;
         let (writer, charge) = (self.writer(&session, peer.address.ip(), topic_id), Arc::new(charge));
         let written = writer.write(topic, records, &charge, Instant::now() + Rest::COMMIT_WAIT_MAX).await;
-        let outcomes = written.map_err(|error| Refusal::of_write(topic, &error))?;
-        match Refusal::of_uncommitted(&outcomes) {
-            Some(refusal) if self.backend.fails_uncommitted() => Err(refusal),
-            _ => Ok(outcomes),
-        }
+        written.map_err(|error| Refusal::of_write(topic, &error))
     }
 
     fn count_and_respond(&self, outcomes: &[Outcome]) -> Response<Bytes> {

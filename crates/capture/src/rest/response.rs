@@ -10,6 +10,7 @@ use stream_types::ErrorCode;
 use crate::writer::{Outcome, WriteError};
 
 const CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/vnd.kafka.v2+json");
+const RETRY_AFTER: HeaderValue = HeaderValue::from_static("1");
 /// The `error_code` of one record.
 const NOT_RETRIABLE: u8 = 1;
 const RETRIABLE: u8 = 2;
@@ -29,6 +30,11 @@ struct Offsets {
     offsets: Vec<RecordResult>,
     key_schema_id: (),
     value_schema_id: (),
+    /// Both only with status 503, because every response but 200 has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_code: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
 }
 
 #[derive(Default, Serialize)]
@@ -64,17 +70,9 @@ impl Refusal {
         match error.code() {
             ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException => Refusal::unknown_topic(topic),
             ErrorCode::TopicAuthorizationFailed => Refusal::forbidden(error.to_string()),
+            ErrorCode::RecordListTooLarge => Refusal::new(413, error.to_string()),
             _ => Refusal::new(503, error.to_string()),
         }
-    }
-
-    /// 503 if no record was committed, and a retry may commit one.
-    pub(super) fn of_uncommitted(outcomes: &[Outcome]) -> Option<Refusal> {
-        let error = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).find(|error| !is_permanent(error))?;
-        outcomes
-            .iter()
-            .all(Result::is_err)
-            .then(|| Refusal::new(503, format!("no record was acknowledged: {}", describe(error))))
     }
 
     pub(super) fn response(&self) -> Response<Bytes> {
@@ -86,7 +84,7 @@ impl Refusal {
             StatusCode::UNAUTHORIZED => stream_http::challenge(headers, self.takes_tokens),
             StatusCode::METHOD_NOT_ALLOWED => drop(headers.insert(header::ALLOW, HeaderValue::from_static("POST"))),
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
-                drop(headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1")))
+                drop(headers.insert(header::RETRY_AFTER, RETRY_AFTER))
             }
             _ => {}
         }
@@ -94,7 +92,8 @@ impl Refusal {
     }
 }
 
-/// One entry for each record, in the order of the request.
+/// One entry for each record, in the order of the request. The status is 503 if a retry may store a record that has failed,
+/// because many clients read nothing else.
 pub(super) fn offsets(outcomes: &[Outcome]) -> Response<Bytes> {
     let result = |outcome: &Outcome| match outcome {
         Ok(written) => {
@@ -105,15 +104,27 @@ pub(super) fn offsets(outcomes: &[Outcome]) -> Response<Bytes> {
             RecordResult { error_code, error: Some(describe(error)), ..RecordResult::default() }
         }
     };
-    respond(
-        StatusCode::OK,
-        &Offsets { offsets: outcomes.iter().map(result).collect(), key_schema_id: (), value_schema_id: () },
-    )
+    let mut body = Offsets {
+        offsets: outcomes.iter().map(result).collect(),
+        key_schema_id: (),
+        value_schema_id: (),
+        error_code: None,
+        message: None,
+    };
+
+    let mut errors = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
+    let Some(retriable) = errors.find(|error| !is_permanent(error)) else { return respond(StatusCode::OK, &body) };
+    body.error_code = Some(StatusCode::SERVICE_UNAVAILABLE.as_u16());
+    body.message = Some(describe(retriable));
+
+    let mut response = respond(StatusCode::SERVICE_UNAVAILABLE, &body);
+    response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER);
+    response
 }
 
 /// The last error of a record that was retried says nothing about its earlier attempts.
 fn describe(error: &WriteError) -> String {
-    if is_permanent(error) || matches!(error, WriteError::Overloaded | WriteError::Throttled) {
+    if is_permanent(error) || matches!(error, WriteError::Overloaded | WriteError::Throttled | WriteError::NotSent(_)) {
         return error.to_string();
     }
     format!("{error}; it may be stored all the same")
@@ -135,4 +146,28 @@ pub(super) fn respond(status: StatusCode, body: &impl Serialize) -> Response<Byt
     response.headers_mut().insert(header::CONTENT_TYPE, CONTENT_TYPE);
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use stream_client::ClientError;
+
+    use super::*;
+    use crate::writer::Written;
+
+    #[test]
+    fn the_status_is_503_if_a_retry_may_store_a_record() {
+        let stored: Outcome = Ok(Written { partition: 0, offset: 7 });
+        let failed = |code| -> Outcome { Err(ClientError::refused("partition logs-1", code).into()) };
+
+        let rejected = offsets(&[stored.clone(), failed(ErrorCode::InvalidRecord)]);
+        assert_eq!(rejected.status(), StatusCode::OK);
+
+        let partly_stored = offsets(&[stored, failed(ErrorCode::KafkaStorageError)]);
+        assert_eq!(partly_stored.status(), StatusCode::SERVICE_UNAVAILABLE);
+        assert!(partly_stored.headers().contains_key(header::RETRY_AFTER));
+        let body: serde_json::Value = serde_json::from_slice(partly_stored.body()).unwrap();
+        assert_eq!(body["offsets"][0]["offset"], 7);
+        assert_eq!(body["offsets"][1]["error_code"], 2);
+    }
 }

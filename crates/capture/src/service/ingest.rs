@@ -126,7 +126,7 @@ impl Service {
         Ok(Origin { key: team.key.clone(), partition: partition_for_key(&team.key, count), arrival_ms })
     }
 
-    /// Valid events come first: if dead letters cannot be written, they are stored all the same.
+    /// Valid events come first: if their dead letters are denied or rejected, they are stored all the same.
     async fn commit(
         &self,
         events: &mut [Event],
@@ -152,6 +152,12 @@ impl Service {
             });
             valid.push(event);
         }
+
+        // Otherwise each of the SDK's retries would store the valid events once more.
+        if !records.is_empty() && !letters.is_empty() {
+            Box::pin(self.await_dead_letter_topic(deadline)).await?;
+        }
+
         let outcomes = self.writer.write(&self.config.topic, records, charge, deadline).await;
         let outcomes = outcomes.map_err(|error| self.not_committed(&error))?;
         self.events.commit(outcomes.iter().filter(|outcome| outcome.is_ok()).count());

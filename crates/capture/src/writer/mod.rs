@@ -1,9 +1,11 @@
 //! Commits the records of many HTTP requests with acks=all, and reports the outcome of each record.
 //!
 //! Every partition that is being written has a task with its own idempotent producer and connections (`partition`). So an offline
-//! partition or a rejected record affects no other partition. Topics are never created by writing.
+//! partition or a rejected record affects no other partition. A request that spans several is sent only if all of them are ready
+//! (`readiness`). Topics are never created by writing.
 
 mod partition;
+mod readiness;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -39,7 +41,17 @@ struct Shared {
     topics: Mutex<HashMap<String, (i32, Instant)>>,
     /// One metadata request at a time for topics that are not cached.
     lookup: tokio::sync::Mutex<()>,
-    queues: Mutex<HashMap<(String, i32), mpsc::Sender<Submission>>>,
+    queues: Mutex<HashMap<(String, i32), Queue>>,
+    /// The brokers that did not know the check of `readiness`, and when they said so.
+    unsupported: Mutex<HashMap<i32, Instant>>,
+}
+
+/// The way to a partition's task.
+#[derive(Debug)]
+struct Queue {
+    sender: mpsc::Sender<Submission>,
+    /// The end of the pause that the leader's last response asked for.
+    throttled_until: Option<Instant>,
 }
 
 /// What became of one record.
@@ -69,6 +81,12 @@ pub enum WriteError {
     /// It was not sent.
     #[error("the produce quota is exceeded")]
     Throttled,
+    /// It was not sent, because a partition of its request refuses records.
+    #[error("no record was sent: {0}")]
+    NotSent(Arc<ClientError>),
+    /// It was not sent, and a retry cannot help.
+    #[error("the records go to more than {} partitions; send fewer in a request", PARTITIONS_MAX)]
+    TooManyPartitions,
 }
 
 impl From<ClientError> for WriteError {
@@ -81,9 +99,12 @@ impl WriteError {
     /// The nearest of Kafka's errors.
     pub fn code(&self) -> ErrorCode {
         match self {
-            WriteError::Client(error) => error.code().unwrap_or(ErrorCode::NetworkException),
+            WriteError::Client(error) | WriteError::NotSent(error) => {
+                error.code().unwrap_or(ErrorCode::NetworkException)
+            }
             WriteError::TimedOut | WriteError::Overloaded => ErrorCode::RequestTimedOut,
             WriteError::Throttled => ErrorCode::ThrottlingQuotaExceeded,
+            WriteError::TooManyPartitions => ErrorCode::RecordListTooLarge,
         }
     }
 
@@ -96,15 +117,15 @@ impl WriteError {
 impl Writer {
     /// Records wait up to `linger` for those of other requests.
     pub fn new(client: Client, linger: Duration) -> Writer {
-        let (topics, lookup, queues) = Default::default();
-        Writer(Arc::new(Shared { client: Mutex::new(client), linger, topics, lookup, queues }))
+        let (topics, lookup, queues, unsupported) = Default::default();
+        Writer(Arc::new(Shared { client: Mutex::new(client), linger, topics, lookup, queues, unsupported }))
     }
 
     /// Writes `records`, and returns their outcomes in the same order. Those without a partition or a key share a random partition.
     /// `charge` is kept until they have left the queue, even if this future is dropped.
     ///
     /// # Errors
-    /// If the topic is missing or denied, or its metadata is unavailable. Nothing was sent then.
+    /// If the topic is missing or denied, its metadata is unavailable, or the records go to too many partitions. Nothing was sent then.
     pub async fn write(
         &self,
         topic: &str,
@@ -123,27 +144,40 @@ impl Writer {
                 (None, Some(key)) => partition_for_key(key, count),
                 (None, None) => *keyless.get_or_insert_with(|| (random_u64() % count as u64) as i32),
             };
+            if !(0..count).contains(&partition) {
+                let what = format!("partition {topic}-{partition}");
+                outcomes[index] = Err(ClientError::refused(what, ErrorCode::UnknownTopicOrPartition).into());
+                continue;
+            }
             record.partition = Some(partition);
             let (indexes, records) = by_partition.entry(partition).or_default();
             indexes.push(index);
             records.push(record);
         }
+        if by_partition.len() > PARTITIONS_MAX {
+            return Err(WriteError::TooManyPartitions);
+        }
+
+        let partitions: Vec<i32> = by_partition.keys().copied().collect();
+        let is_checked = partitions.len() > 1;
+        let ready = if is_checked { Box::pin(self.await_ready(topic, &partitions)).await } else { Ok(()) };
+
         let mut pending = Vec::with_capacity(by_partition.len());
+        let mut submissions = Vec::with_capacity(by_partition.len());
         for (partition, (indexes, records)) in by_partition {
             let (reply, replied) = oneshot::channel();
-            let submission =
-                Submission { records, arrived: Instant::now(), deadline, reply, _charge: Arc::clone(charge) };
-            let submitted = if (0..count).contains(&partition) {
-                self.submit(topic, partition, submission)
-            } else {
-                let what = format!("partition {topic}-{partition}");
-                Err(ClientError::refused(what, ErrorCode::UnknownTopicOrPartition).into())
-            };
-            match submitted {
-                Ok(()) => pending.push((indexes, replied)),
-                Err(error) => indexes.into_iter().for_each(|index| outcomes[index] = Err(error.clone())),
-            }
+            let _charge = Arc::clone(charge);
+            let submission = Submission { records, arrived: Instant::now(), deadline, is_checked, reply, _charge };
+            submissions.push(((topic.to_owned(), partition), submission));
+            pending.push((indexes, replied));
         }
+        if let Err(error) = ready.and_then(|()| self.submit(submissions)) {
+            for index in pending.into_iter().flat_map(|(indexes, _)| indexes) {
+                outcomes[index] = Err(error.clone());
+            }
+            return Ok(outcomes);
+        }
+
         for (indexes, replied) in pending {
             if let Ok(Ok(results)) = timeout_at(deadline, replied).await {
                 indexes.into_iter().zip(results).for_each(|(index, outcome)| outcomes[index] = outcome);
@@ -191,19 +225,34 @@ impl Writer {
         Some(*count)
     }
 
-    fn submit(&self, topic: &str, partition: i32, submission: Submission) -> Result<(), WriteError> {
-        // A task removes its queue under this lock, so it cannot miss a submission.
+    /// Queues all submissions, or none.
+    fn submit(&self, submissions: Vec<((String, i32), Submission)>) -> Result<(), WriteError> {
+        // A task removes its queue under this lock, so it cannot miss a submission. Nor can a queue fill up meanwhile.
         let mut queues = self.0.queues.lock();
-        let key = (topic.to_owned(), partition);
-        if queues.get(&key).is_none_or(mpsc::Sender::is_closed) {
-            if queues.len() >= PARTITIONS_MAX {
-                return Err(WriteError::Overloaded);
+        let mut new_queues = 0;
+        for (key, _) in &submissions {
+            match queues.get(key) {
+                Some(queue) if queue.sender.capacity() == 0 => return Err(WriteError::Overloaded),
+                Some(_) => {}
+                None => new_queues += 1,
             }
-            let (sender, queue) = mpsc::channel(QUEUE_MAX);
-            tokio::spawn(PartitionWriter::new(Arc::clone(&self.0), key.clone()).run(queue));
-            queues.insert(key.clone(), sender);
         }
-        queues.get(&key).and_then(|queue| queue.try_send(submission).ok()).ok_or(WriteError::Overloaded)
+        if queues.len() + new_queues > PARTITIONS_MAX {
+            return Err(WriteError::Overloaded);
+        }
+
+        for (key, submission) in submissions {
+            if queues.get(&key).is_none_or(|queue| queue.sender.is_closed()) {
+                let (sender, queue) = mpsc::channel(QUEUE_MAX);
+                tokio::spawn(PartitionWriter::new(Arc::clone(&self.0), key.clone()).run(queue));
+                queues.insert(key.clone(), Queue { sender, throttled_until: None });
+            }
+            if let Some(queue) = queues.get(&key) {
+                // If the task has just ended, the dropped reply fails the records.
+                let _ = queue.sender.try_send(submission);
+            }
+        }
+        Ok(())
     }
 }
 

@@ -37,6 +37,8 @@ pub(super) struct Submission {
     pub(super) records: Vec<ProducerRecord>,
     pub(super) arrived: Instant,
     pub(super) deadline: Instant,
+    /// The request has waited for its quota already, and its other partitions are being written.
+    pub(super) is_checked: bool,
     pub(super) reply: oneshot::Sender<Vec<Outcome>>,
     pub(super) _charge: Arc<Charge>,
 }
@@ -50,19 +52,21 @@ pub(super) struct PartitionWriter {
     producer: Option<(Producer, mpsc::Receiver<Delivery>)>,
     /// Lowered when the topic's `max.message.bytes` turns out to be smaller.
     batch_bytes_max: usize,
+    throttled_until: Option<Instant>,
 }
 
 impl PartitionWriter {
     pub(super) fn new(shared: Arc<Shared>, key: (String, i32)) -> PartitionWriter {
         let client = shared.new_client();
-        PartitionWriter { shared, key, client, producer: None, batch_bytes_max: BATCH_BYTES_MAX }
+        PartitionWriter { shared, key, client, producer: None, batch_bytes_max: BATCH_BYTES_MAX, throttled_until: None }
     }
 
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<Submission>) {
-        let mut throttled_until = None;
         loop {
             if let Ok(Some(first)) = timeout(IDLE_MAX, queue.recv()).await {
-                if let Some(end) = throttled_until {
+                if !first.is_checked
+                    && let Some(end) = self.throttled_until
+                {
                     if first.deadline <= end {
                         // The request may be gone.
                         let _ = first.reply.send(vec![Err(WriteError::Throttled); first.records.len()]);
@@ -72,8 +76,6 @@ impl PartitionWriter {
                 }
                 let submissions = self.gather(first, &mut queue).await;
                 self.commit(submissions).await;
-                let throttle = self.producer.as_ref().map(|(producer, _)| producer.throttle());
-                throttled_until = throttle.filter(|pause| !pause.is_zero()).map(|pause| Instant::now() + pause);
                 continue;
             }
             let mut queues = self.shared.queues.lock();
@@ -112,9 +114,25 @@ impl PartitionWriter {
         let counts: Vec<usize> = submissions.iter().map(|submission| submission.records.len()).collect();
         let records: Vec<_> = submissions.iter_mut().flat_map(|submission| submission.records.drain(..)).collect();
         let mut outcomes = self.write(&records, deadline).await.into_iter();
+
+        // Before the replies, so that the caller's next request finds the pause.
+        self.note_throttle();
         for (submission, count) in submissions.into_iter().zip(counts) {
             // The request may have timed out.
             let _ = submission.reply.send(outcomes.by_ref().take(count).collect());
+        }
+    }
+
+    fn note_throttle(&mut self) {
+        let throttle = self.producer.as_ref().map(|(producer, _)| producer.throttle());
+        let end = throttle.filter(|pause| !pause.is_zero()).map(|pause| Instant::now() + pause);
+        if end == self.throttled_until {
+            return;
+        }
+
+        self.throttled_until = end;
+        if let Some(queue) = self.shared.queues.lock().get_mut(&self.key) {
+            queue.throttled_until = end;
         }
     }
 

@@ -33,7 +33,7 @@ pub struct EraseArguments {
     /// The key, as consume --decode --key matches it: its bytes, or with a schema its JSON
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     key: String,
-    /// Do not ask for confirmation
+    /// Do not prompt for confirmation (needed without a terminal)
     #[arg(short, long)]
     yes: bool,
     /// Show where the key is, and change nothing

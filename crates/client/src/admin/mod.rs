@@ -8,6 +8,7 @@ pub(crate) mod alter_replica_log_dirs;
 pub(crate) mod api_versions;
 mod authorized_operations;
 pub(crate) mod backups;
+pub(crate) mod check_partitions;
 pub(crate) mod client_quotas;
 pub(crate) mod compare_passwords;
 pub(crate) mod create_partitions;

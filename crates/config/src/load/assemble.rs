@@ -51,7 +51,6 @@ pub(super) fn build(
         registry_listener: endpoints.registry_listener,
         capture: endpoints.capture,
         rest_listener: endpoints.rest_listener,
-        rest_fails_uncommitted: reader.bool("hanzo.rest.fail.uncommitted")?,
         rest_serves_queues: reader.bool("hanzo.rest.queues")?,
         log_dirs: log_dirs(reader)?,
         topics: topic_settings(reader)?,

@@ -7,6 +7,7 @@
 //! - A request that a console forwards is also authorized for the original principal (`forwarding`).
 
 mod backup;
+mod check_partitions;
 mod command_line;
 mod dead_letters;
 mod erase_key;
@@ -207,6 +208,9 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::SeesAllTransactions => {
             let sees_all = broker.would_show_every(&request.session, ResourceType::TransactionalId);
             request.ready(&response(Ok(to_json(&sees_all))))
+        }
+        MessageKind::CheckPartitions => {
+            request.ready(&response(check_partitions::serve(&broker, &request.session, &content)))
         }
         MessageKind::StampRules => request.ready(&response(dead_letters::stamp_rules(&broker, &content))),
         MessageKind::AuthorizeWriters => dead_letters::authorize_writers(broker, request, content),

@@ -205,8 +205,7 @@ fn may_append(broker: &Broker, partition: &Partition, bytes: usize) -> Result<()
 
     // The reserve is for Kafka's own topics and the metadata log.
     if !broker.disk_space.admits(partition, bytes) {
-        let message = "the log directory is full; records are accepted again when space is free".to_owned();
-        return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
+        return Err(AppendOutcome::disk_full());
     }
     Ok(())
 }

@@ -44,6 +44,12 @@ impl AppendOutcome {
             is_held: false,
         }
     }
+
+    /// The refusal of a full log directory.
+    pub(crate) fn disk_full() -> AppendOutcome {
+        let message = "the log directory is full; records are accepted again when space is free".to_owned();
+        AppendOutcome::refused(ErrorCode::KafkaStorageError, message)
+    }
 }
 
 /// A coordinator's side of an append: called from the log's threads, so it may not wait for anything.

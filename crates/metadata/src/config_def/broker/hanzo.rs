@@ -279,10 +279,6 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("How many replicas this broker may hold; one for each 48 KiB of the machine or container if not set.")
         .note("New partitions that do not fit are refused (docs/reference/cluster.md)."),
-    boolean("hanzo.rest.fail.uncommitted", "false")
-        .honoured()
-        .doc("Whether REST produce responds with 503 instead of 200 if no record was committed and a retry may help.")
-        .note("For clients that read only the status, such as Fluent Bit."),
     string("hanzo.rest.listener", "")
         .honoured()
         .doc("The address for produce over HTTP, with https:// before it for TLS; empty turns it off.")
