@@ -153,7 +153,7 @@ def test_who_is_killed_in_a_replay_goes_on(cli, judged):
     assert 0 < done["sent_before"] < count and done["sent"] == count + 2 - done["sent_before"]
     sent = [json.loads(record["value"])["tokens"] for record in cli.read(topic)[1:]]
     assert set(sent) == {"ten", "two"} | {str(n) for n in range(count)}, "nothing is lost"
-    assert len(sent) <= count + 2 + 1_000, "and little is sent twice"
+    assert len(sent) == count + 2, "and nothing is sent twice"
 
 
 def test_good_records_pass_though_others_are_refused(cli, judged):

@@ -73,6 +73,7 @@ pub use admin::set_aside::SetAsideCopy;
 pub use admin::share_groups::ShareOffset;
 pub use admin::streams_groups::StreamsTasks;
 pub use admin::transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};
+pub use admin::validate_records::{TrialBatch, TrialResult};
 pub use client::{Client, Target};
 pub use clock::wall_millis;
 pub use config::{ClientConfig, parse_bootstrap};

@@ -356,6 +356,7 @@ const ROUTES: &[Route] = &[
             ("topic", "string", "Only dead letters from this source topic."),
             ("reason", "string", "Only dead letters whose reason contains this text."),
             ("again", "boolean", "Whether to include dead letters that were replayed before."),
+            ("force", "boolean", "Whether to include damaged ones, and those that still fail after three replays."),
             (
                 "trust",
                 "array",

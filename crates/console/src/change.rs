@@ -101,6 +101,8 @@ pub enum Change {
         reason: Option<String>,
         /// Also those that were replayed before.
         again: bool,
+        /// Also damaged ones, and those that still fail after three replays.
+        force: bool,
         /// The writers whose dead letters are sent although they may not write the target.
         trusted: Vec<String>,
     },
@@ -282,6 +284,7 @@ impl Change {
                 topic: fields.text("topic").map(str::to_owned),
                 reason: fields.text("reason").map(str::to_owned),
                 again: fields.is_set("again"),
+                force: fields.is_set("force"),
                 trusted: fields.lines("trust"),
             }),
             _ => edit::parse(path, fields).transpose()?,

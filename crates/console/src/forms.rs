@@ -205,6 +205,7 @@ fn replay(fields: &Fields) -> Html {
         label for="trust" { "Trusted writers " span.note { "one per line, as the preview names them; their dead letters are sent without their Write on the topic" } }
         textarea #trust name="trust" rows="2" spellcheck="false" { (typed(fields, "trust")) }
         label { input type="checkbox" name="again" value="yes" checked[fields.is_set("again")]; " Include records that were already replayed" }
+        label { input type="checkbox" name="force" value="yes" checked[fields.is_set("force")]; " Force: include truncated or undecodable records, and those that still fail after three replays" }
     }
 }
 

@@ -245,6 +245,8 @@ kinds! {
     121 ReplicaHasRoom: Broker, ClusterAction, Exempt;
     /// Whether partitions would take a producer's records now, for their leader.
     122 CheckPartitions: Broker, ByHandler, Apply;
+    /// Whether records match their topics' schemas, for the preview of a replay.
+    123 ValidateRecords: Broker, ByHandler, Apply;
     /// Which stamps of a dead-letter topic count. The request has the topic's name.
     124 StampRules: Broker, DescribeTopic, Apply;
     /// Whether the writers of dead letters may write their targets.

@@ -47,19 +47,7 @@ impl Duplicates {
 
     /// Records a dead letter; false if it is a copy of an earlier one.
     pub(super) fn insert(&mut self, letter: &Letter) -> bool {
-        if letter.topic_offset.is_none() && (letter.producer_id.is_none() || letter.sequence.is_none()) {
-            return true;
-        }
-        let mut hasher = DefaultHasher::new();
-        (&letter.topic, letter.topic_partition, letter.producer_id, letter.producer_epoch, letter.sequence)
-            .hash(&mut hasher);
-        // Not the group: one replay reaches every group that has failed the record.
-        letter.topic_offset.hash(&mut hasher);
-        // With the content, forged or reused producer ids cannot suppress a different record.
-        (&letter.key, &letter.value, letter.record_timestamp, letter.replays).hash(&mut hasher);
-        // Nor can a copy that is held back suppress the original.
-        letter.writer.name().hash(&mut hasher);
-        let fingerprint = hasher.finish();
+        let Some(fingerprint) = fingerprint(letter) else { return true };
         if !self.seen.insert(fingerprint) {
             return false;
         }
@@ -71,4 +59,22 @@ impl Duplicates {
         }
         true
     }
+}
+
+/// What the copies of a dead letter have in common; `None` if they cannot be recognized.
+pub(super) fn fingerprint(letter: &Letter) -> Option<u64> {
+    if letter.topic_offset.is_none() && (letter.producer_id.is_none() || letter.sequence.is_none()) {
+        return None;
+    }
+
+    let mut hasher = DefaultHasher::new();
+    (&letter.topic, letter.topic_partition, letter.producer_id, letter.producer_epoch, letter.sequence)
+        .hash(&mut hasher);
+    // Not the group: one replay reaches every group that has failed the record.
+    letter.topic_offset.hash(&mut hasher);
+    // With the content, forged or reused producer ids cannot suppress a different record.
+    (&letter.key, &letter.value, letter.record_timestamp, letter.replays).hash(&mut hasher);
+    // Nor can a copy that is held back suppress the original.
+    letter.writer.name().hash(&mut hasher);
+    Some(hasher.finish())
 }

@@ -4,16 +4,17 @@
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
-use stream_client::{FetchedBatch, LetterWriter, ProducerRecord};
+use stream_client::{FetchedBatch, LetterWriter, ProducerRecord, partition_for_key};
 use stream_codec::batch::{RecordHeader, RecordView, STAMP_HEADER};
 use stream_types::limits::TOPIC_NAME_CHARS_MAX;
 
 use super::reason::kind;
+use crate::purge::holds_cluster_state;
 use crate::record::put;
 
 /// The prefix of the headers that the broker adds.
-const PREFIX: &str = "dead_letter.";
-/// The same for a share group.
+pub(super) const PREFIX: &str = "dead_letter.";
+/// The prefix of the headers that a share group adds.
 const SHARE_PREFIX: &str = "__dlq.errors.";
 /// It makes a record a dead letter.
 const TOPIC: &str = "dead_letter.topic";
@@ -109,6 +110,13 @@ impl Letter {
                 _ => {}
             }
         }
+
+        // Where consumers put the reason.
+        if letter.error.is_empty()
+            && let Some(header) = letter.headers.iter().rfind(|header| header.key == "error")
+        {
+            letter.error = String::from_utf8_lossy(header.value.as_deref().unwrap_or_default()).into_owned();
+        }
         if is_letter { Some(letter) } else { letter.of_consumer(&fetched.topic, &record.key?) }
     }
 
@@ -133,6 +141,16 @@ impl Letter {
         (!self.topic.is_empty()).then_some(self)
     }
 
+    /// Whether it has a record, and names a target that a replay may write.
+    pub(super) fn can_be_sent(&self) -> bool {
+        !holds_cluster_state(&self.topic) && !self.is_from_consumer && !self.lacks_record()
+    }
+
+    /// Whether a schema has refused it, and not a consumer.
+    pub(super) fn failed_validation(&self) -> bool {
+        self.group.is_none() && self.schema_id.is_some()
+    }
+
     /// Whether it only says where a share group's record was.
     pub(super) fn lacks_record(&self) -> bool {
         self.group.is_some() && self.key.is_none() && self.value.is_none() && self.headers.is_empty()
@@ -148,9 +166,7 @@ impl Letter {
             return None;
         }
         if self.error.is_empty() {
-            let error =
-                self.headers.iter().rfind(|header| header.key == "error").and_then(|header| header.value.as_deref());
-            self.error = error.map_or(CONSUMER_ERROR.into(), String::from_utf8_lossy).into_owned();
+            self.error = CONSUMER_ERROR.to_owned();
         }
         Some(Letter { topic: source.to_owned(), is_from_consumer: true, ..self })
     }
@@ -211,6 +227,15 @@ impl Letter {
             value: self.value.clone(),
             headers,
             timestamp: self.record_timestamp.filter(|time| *time >= 0),
+        }
+    }
+
+    /// The partition that the record was sent to, because producers differ in how they choose one. If it is gone, the one that Java's would choose.
+    pub(super) fn target_partition(&self, partitions: i32) -> i32 {
+        match (self.topic_partition, &self.key) {
+            (Some(partition), _) if (0..partitions).contains(&partition) => partition,
+            (_, Some(key)) => partition_for_key(key, partitions),
+            (partition, None) => partition.unwrap_or(0).checked_rem_euclid(partitions).unwrap_or(0),
         }
     }
 
@@ -310,6 +335,26 @@ mod tests {
             timestamp: Some(1000),
         };
         assert_eq!(letter.record(), record);
+    }
+
+    #[test]
+    fn the_header_error_is_the_reason_unless_the_broker_gives_one() {
+        let mut headers = vec![header("dead_letter.topic", "usage"), header("error", "timeout")];
+        assert_eq!(read(&headers).expect("a dead letter").reason(), "timeout");
+
+        headers.push(header("dead_letter.error", "invalid"));
+        assert_eq!(read(&headers).expect("a dead letter").reason(), "invalid");
+    }
+
+    #[test]
+    fn records_go_to_the_partition_that_they_came_from() {
+        let partition = |topic_partition, key: Option<&'static str>| {
+            Letter { topic_partition, key: key.map(Into::into), ..Letter::default() }.target_partition(4)
+        };
+        assert_eq!(partition(Some(3), Some("a")), 3);
+        assert_eq!(partition(Some(5), Some("a")), partition_for_key(b"a", 4));
+        assert_eq!(partition(Some(5), None), 1);
+        assert_eq!(partition(None, None), 0);
     }
 
     #[test]

@@ -2,17 +2,22 @@
 
 mod count;
 mod duplicates;
+mod forecast;
+mod generations;
 mod letter;
+mod offset_set;
 mod pending;
 mod plan;
 mod progress;
 mod read;
 mod reason;
 mod replay;
+mod resume;
 mod send;
 mod unattended;
 mod unreplayed;
 mod untrusted;
+mod wave;
 mod writers;
 
 pub use count::{Counts, LetterCount, letters};

@@ -3,20 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use stream_client::{Client, ConfigResource, Isolation, OffsetSpec};
+use stream_client::{Client, ConfigResource, Isolation, LetterWriter, OffsetSpec};
 use stream_types::ErrorCode;
 
 use super::count::{Counts, letters};
 use super::duplicates::Duplicates;
+use super::forecast::{Forecast, Purpose};
+use super::generations::Superseded;
 use super::letter::Letter;
 use super::progress::{Filter, Holds, Progress, REPLAYS_MAX};
 use super::read::{Range, Reader, Selection};
+use super::resume::letters_of;
 use super::untrusted::Untrusted;
 use super::writers::{Verdicts, Writes};
 use crate::error::{AdminError, Tried};
 use crate::loss::LossCounter;
 use crate::purge::holds_cluster_state;
-use crate::text::escaped;
+use crate::text::{escaped, quoted};
 
 /// What will be sent.
 #[derive(Debug, Default)]
@@ -25,6 +28,11 @@ pub struct Plan {
     pub topics: BTreeSet<String>,
     /// Of those in `counts`: how many were replayed before, and failed validation again.
     returned: u64,
+    /// Of those in `counts`: how many an interrupted replay may have stored.
+    resumed: u64,
+    pub(super) forecast: Forecast,
+    /// Left out, because they have a newer generation.
+    superseded: u64,
     /// Left out, because they were replayed too often.
     worn: u64,
     /// Left out, because an earlier replay has sent them.
@@ -41,6 +49,8 @@ pub struct Plan {
     without_record: u64,
     /// Left out, because their writers may not write the target.
     pub(super) untrusted: Untrusted,
+    /// The users to trust that have written none of the selected letters.
+    absent_writers: BTreeSet<String>,
     /// Of those in `counts`.
     pub(super) writes: Writes,
     /// The share groups whose dead letters are sent, by topic.
@@ -63,14 +73,21 @@ pub struct Due {
     pub(super) earlier: Duplicates,
     /// `None` until the writers are authorized, and in a cluster without an authorizer.
     pub(super) verdicts: Option<Verdicts>,
+    /// The writers that the user trusts.
+    pub(super) trusted: Vec<String>,
+    /// The whole dead-letter topic as it is now.
+    pub(super) log: Range,
+    pub(super) superseded: Superseded,
+    /// The partitions and offsets of the letters that this replay has sent by resuming a wave.
+    pub(super) resumed: BTreeSet<(i32, i64)>,
 }
 
 impl Due {
     /// Whether a letter is sent.
     pub(super) fn has(&self, letter: &Letter) -> bool {
-        !holds_cluster_state(&letter.topic)
-            && !letter.is_from_consumer
-            && !letter.lacks_record()
+        letter.can_be_sent()
+            && !self.superseded.contains(letter)
+            && !self.resumed.contains(&(letter.partition, letter.offset))
             && !self.choice.needs_force(letter)
             && !self.was_sent(letter)
             && self.trusts(letter)
@@ -86,7 +103,7 @@ impl Due {
     }
 
     fn was_sent(&self, letter: &Letter) -> bool {
-        !self.is_again && self.memory.was_sent(letter)
+        if self.is_again { self.memory.was_sent_again(letter) } else { self.memory.was_sent(letter) }
     }
 }
 
@@ -98,11 +115,18 @@ impl Plan {
         due: &Due,
     ) -> Result<Plan, AdminError> {
         let mut plan = Plan::default();
+        plan.absent_writers.extend(due.trusted.iter().filter(|name| *name != LetterWriter::Unknown.name()).cloned());
+        Box::pin(plan.add_waves(client, selection.topic(), due)).await?;
+
         let mut duplicates = due.earlier.clone();
         let bar = selection.bar(range.len());
         let mut reader = Reader::new(client, selection, range, bar.clone()).await?;
         while let Some(letters) = reader.next().await? {
             for letter in &letters {
+                plan.absent_writers.remove(letter.writer.name());
+                if plan.forecast.is_full() {
+                    plan.forecast.flush(client).await;
+                }
                 if duplicates.insert(letter) {
                     plan.add(letter, due);
                 } else {
@@ -113,12 +137,38 @@ impl Plan {
                 }
             }
         }
+        plan.forecast.flush(client).await;
         bar.finish_and_clear();
+
         let mut counter = LossCounter::new(client);
         for (topic, own) in &plan.share_groups {
             plan.other_groups.extend(counter.groups_of(topic).await.into_iter().filter(|group| !own.contains(group)));
         }
         Ok(plan)
+    }
+
+    /// Adds what interrupted replays may have stored, whatever its reason and time: a batch cannot be resumed in part.
+    async fn add_waves(&mut self, client: &Client, topic: &str, due: &Due) -> Result<(), AdminError> {
+        for (partition, wave) in due.memory.waves(&due.choice) {
+            for letter in letters_of(client, topic, due, (partition, &wave)).await? {
+                if !due.trusts(&letter) {
+                    let writer = quoted(letter.writer.name());
+                    let reason = format!(
+                        "an interrupted replay was sending those of {writer}, who may not write topic '{}'; trust that \
+                         writer again to finish it",
+                        wave.topic
+                    );
+                    return Err(AdminError::refused("replaying dead letters", reason));
+                }
+
+                self.resumed += 1;
+                self.add_due(&letter);
+                if self.forecast.is_full() {
+                    self.forecast.flush(client).await;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn add(&mut self, letter: &Letter, due: &Due) {
@@ -135,6 +185,14 @@ impl Plan {
             self.without_record += 1;
             return;
         }
+        if due.superseded.contains(letter) {
+            self.superseded += 1;
+            return;
+        }
+        if due.memory.is_in_doubt(letter) {
+            // It was counted with its wave.
+            return;
+        }
         if due.was_sent(letter) {
             self.sent_before += 1;
             return;
@@ -142,12 +200,20 @@ impl Plan {
         if due.choice.needs_force(letter) {
             let skipped = if letter.is_damaged() { &mut self.damaged } else { &mut self.worn };
             *skipped += 1;
+            if letter.failed_validation() && !letter.is_damaged() {
+                self.forecast.add(letter, Purpose::Worn);
+            }
             return;
         }
         if !due.trusts(letter) {
             self.untrusted.add(letter);
             return;
         }
+        self.add_due(letter);
+    }
+
+    fn add_due(&mut self, letter: &Letter) {
+        self.forecast.add(letter, Purpose::Due);
         self.writes.add(letter);
         self.returned += u64::from(letter.replays > 0);
         self.counts.add(letter);
@@ -164,13 +230,20 @@ impl Plan {
         if self.returned > 0 {
             notes += &format!("{} of them came back from an earlier replay\n", self.returned);
         }
+        if self.resumed > 0 {
+            notes += &format!("{} of them finish an interrupted replay\n", self.resumed);
+        }
+        notes += &self.forecast.notes();
+        if self.superseded > 0 {
+            notes += &format!("{} skipped: a replay has made newer ones of them\n", letters(self.superseded));
+        }
         if self.sent_before > 0 {
             let sent = letters(self.sent_before);
             notes += &format!("{sent} skipped: already replayed{}\n", flag("; --again sends them again"));
         }
         if self.worn > 0 {
             let worn = letters(self.worn);
-            let flag = flag("; --force sends them again");
+            let flag = if has_flags { "; --force sends them again" } else { "; the option Force sends them again" };
             notes += &format!("{worn} skipped: already replayed {REPLAYS_MAX} times{flag}\n");
         }
         if self.damaged > 0 {
@@ -188,6 +261,9 @@ impl Plan {
         for note in self.untrusted.notes(has_flags) {
             notes += &format!("{note}\n");
         }
+        for writer in &self.absent_writers {
+            notes += &format!("the trusted writer {} has written none of them\n", escaped(writer));
+        }
         if !self.share_groups.is_empty() {
             let names: Vec<String> = self.other_groups.iter().map(|group| escaped(group)).collect();
             let others = if names.is_empty() { String::new() } else { format!(", also {}", names.join(", ")) };
@@ -200,6 +276,12 @@ impl Plan {
             notes += &format!("{} skipped: replay never writes to internal topics\n", letters(self.internal));
         }
         notes
+    }
+
+    /// A trusted writer without letters, if those of another one are held back. Without the latter it is no sign of a mistake: a
+    /// script trusts a writer also on the days on which it has none.
+    pub fn mistyped_writer(&self) -> Option<&str> {
+        if self.untrusted.is_empty() { None } else { self.absent_writers.first().map(String::as_str) }
     }
 
     /// Whether dead letters of share groups go to this topic.
@@ -217,6 +299,10 @@ impl Plan {
         json!({
             "letters": self.counts.as_json(),
             "returned": self.returned,
+            "resumed": self.resumed,
+            "will_fail": self.forecast.failing.as_json(),
+            "unchecked": self.forecast.unchecked,
+            "superseded": self.superseded,
             "left_out": self.worn,
             "sent_before": self.sent_before,
             "duplicates": self.duplicates,
@@ -241,6 +327,19 @@ pub struct Destination {
     pub(super) may_deduplicate: bool,
     /// Its dead-letter topic.
     letters: Option<String>,
+}
+
+impl Destination {
+    /// Fails if the plan has not seen the topic, because the dead letters were replaced since.
+    pub(super) fn of<'a>(
+        destinations: &'a BTreeMap<String, Destination>,
+        topic: &str,
+    ) -> Result<&'a Destination, AdminError> {
+        destinations.get(topic).ok_or_else(|| {
+            let reason = format!("topic '{topic}' was not in the preview; run the replay again");
+            AdminError::refused("replaying dead letters", reason)
+        })
+    }
 }
 
 /// The topics of a plan. Each has to exist.

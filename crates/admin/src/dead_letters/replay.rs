@@ -1,16 +1,18 @@
 //! Replays dead letters. They are read for the plan, and again to be sent. They stay where they are, and a group
 //! tracks which were sent. A replay is the only member of that group while it sends, so replays run one at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use stream_client::{Client, GroupLock};
 
 use super::count::Counts;
 use super::duplicates::Duplicates;
+use super::generations::Superseded;
 use super::plan::{Destination, Due, Plan, Watch, destinations};
-use super::progress::{Filter, Holds, Progress, REPLAY_GROUP, is_unusable_group};
+use super::progress::{Filter, Holds, Progress, ProgressStore, REPLAY_GROUP, is_unusable_group};
 use super::read::{Range, Reader, Selection};
+use super::resume::resume;
 use super::send::Sender;
 use super::writers::check_trusted;
 use crate::error::{AdminError, Tried};
@@ -58,6 +60,7 @@ impl Replay {
     /// None if there is no dead-letter topic yet.
     pub async fn prepare(client: &Client, options: &ReplayOptions) -> Result<Option<Replay>, AdminError> {
         check_trusted(&options.trusted)?;
+        Box::pin(check_topics(client, &options.selection.topics)).await?;
         let Some(range) = options.selection.range_with_stamps(client).await? else { return Ok(None) };
         if options.group != REPLAY_GROUP && matches!(client.find_share_group(&options.group).await, Ok(Some(_))) {
             let group = &options.group;
@@ -66,7 +69,8 @@ impl Replay {
                  group's dead letters, use --reason 'group {group}:'"
             )));
         }
-        let mut due = due(client, options, &range).await?;
+        let progress = read_progress(client, options).await?;
+        let mut due = Box::pin(due(client, options, &range, progress)).await?;
         let plan = Box::pin(authorized_plan(client, options, &range, &mut due)).await?;
         let destinations = destinations(client, &plan.topics).await?;
         Ok(Some(Replay { range, due, plan, destinations }))
@@ -75,11 +79,11 @@ impl Replay {
     /// Sends what was planned, except what another replay has sent since.
     pub async fn run(&mut self, client: &Client, options: &ReplayOptions) -> Result<Outcome, AdminError> {
         if self.due.forgotten.is_some() {
-            return self.execute(client, options, None).await;
+            return Box::pin(self.execute(client, options, None)).await;
         }
         let lock = lock(client, options).await?;
         let outcome = match self.refresh(client, options).await {
-            Ok(()) => self.execute(client, options, Some(&lock)).await,
+            Ok(()) => Box::pin(self.execute(client, options, Some(&lock))).await,
             Err(error) => Err(error),
         };
         lock.release().await;
@@ -88,10 +92,12 @@ impl Replay {
 
     /// Plans again if the group's offsets changed after the preview.
     async fn refresh(&mut self, client: &Client, options: &ReplayOptions) -> Result<(), AdminError> {
-        let mut due = due(client, options, &self.range).await?;
-        if due.memory == self.due.memory {
+        let progress = read_progress(client, options).await?;
+        if progress.0 == self.due.memory {
             return Ok(());
         }
+
+        let mut due = Box::pin(due(client, options, &self.range, progress)).await?;
         let plan = Box::pin(authorized_plan(client, options, &self.range, &mut due)).await?;
         if !plan.topics.is_subset(&self.plan.topics) {
             let reason = format!("group '{}' was reset after the preview; run the replay again", options.group);
@@ -102,33 +108,60 @@ impl Replay {
     }
 
     async fn execute(
-        &self,
+        &mut self,
         client: &Client,
         options: &ReplayOptions,
         lock: Option<&GroupLock>,
     ) -> Result<Outcome, AdminError> {
         let Replay { range, due, plan, destinations } = self;
-        let (selection, total) = (&options.selection, plan.counts.total());
-        let notes = ProgressWriter { client, lock, group: &options.group, topic: selection.topic(), range, due };
+        let selection = &options.selection;
+        let total = plan.counts.total();
+        let store = ProgressStore { lock, group: &options.group, topic: selection.topic() };
+
         // A user who may not commit gets the error before anything is sent.
-        notes.write(&BTreeMap::new(), &[]).await?;
+        store.write(&due.memory).await?;
         let watch = Watch::begin(client, selection.topic(), destinations).await?;
-        let mut sender = Sender::new(client, destinations, options.again);
-        let sending = send(&notes, selection, total, &mut sender).await;
+
+        // First, so that its letters count as sent when the others are selected.
+        Box::pin(resume(client, &store, due, destinations)).await?;
+
+        let mut sender = Sender::new(client, &store, range, due, destinations);
+        let sending = Box::pin(send(client, selection, (&*range, &*due), total, &mut sender)).await;
         let is_whole = sending.is_ok() && !sender.has_given_up();
-        let noted = match sender.sent {
-            // If everything was rejected, the next replay tries all of it again.
-            0 => Ok(()),
-            _ => notes.write(if is_whole { &range.ends } else { &sender.done }, &sender.refused).await,
-        };
-        sending.and(noted)?;
-        let again = watch.finish(client).await?;
+        let committed = sender.finish(is_whole).await;
+        sending.and(committed).map_err(|error| with_count(error, sender.sent, total))?;
+
+        let again = Box::pin(watch.finish(client)).await?;
         let stopped = if sender.has_given_up() { ", and the rest was not tried" } else { "" };
-        let refused = sender.refused.len();
-        let refusal = sender.first_refusal.map(|(letter, error)| {
+        let refused = sender.rejections;
+        let refusal = sender.first_rejection.map(|(letter, error)| {
             format!("{refused} of {total} were rejected{stopped}; the first was {letter}: {error}")
         });
         Ok(Outcome { sent: sender.sent, refused, refusal, again })
+    }
+}
+
+/// A mistyped topic would look like one without dead letters.
+async fn check_topics(client: &Client, topics: &[String]) -> Result<(), AdminError> {
+    if topics.is_empty() {
+        return Ok(());
+    }
+
+    let names: Vec<&str> = topics.iter().map(String::as_str).collect();
+    let found = client.topics(&names).await.tried(|| "replaying dead letters".to_owned())?;
+    for topic in found {
+        let tried = format!("replaying dead letters to topic '{}'", topic.name);
+        topic.checked().tried(|| tried)?;
+    }
+    Ok(())
+}
+
+fn with_count(error: AdminError, sent: u64, total: u64) -> AdminError {
+    match error {
+        AdminError::Cluster { tried, error } => {
+            AdminError::Cluster { tried: format!("{tried}, after {sent} of {total}"), error }
+        }
+        other => other,
     }
 }
 
@@ -147,32 +180,61 @@ async fn lock(client: &Client, options: &ReplayOptions) -> Result<GroupLock, Adm
     })
 }
 
+/// The group's progress. Without permission to use the group it is empty, and comes with the reason.
+async fn read_progress(client: &Client, options: &ReplayOptions) -> Result<(Progress, Option<String>), AdminError> {
+    let group = &options.group;
+    let tried = || format!("reading replay progress from group '{group}'");
+    match Progress::read(client, group, options.selection.topic()).await {
+        Err(error) if is_unusable_group(&error) && options.again => Ok((Progress::default(), Some(error.to_string()))),
+        Err(error) if is_unusable_group(&error) => {
+            let reason = format!("{error}; grant this user Read on the group, or replay everything with --again");
+            Err(AdminError::refused(tried(), reason))
+        }
+        memory => Ok((memory.tried(tried)?, None)),
+    }
+}
+
 /// Which letters are due, by the group's progress.
-async fn due(client: &Client, options: &ReplayOptions, range: &Range) -> Result<Due, AdminError> {
+async fn due(
+    client: &Client,
+    options: &ReplayOptions,
+    range: &Range,
+    (memory, forgotten): (Progress, Option<String>),
+) -> Result<Due, AdminError> {
     let (selection, group) = (&options.selection, &options.group);
     let choice = Filter {
         topics: selection.topics.clone(),
         reason: selection.reason.clone(),
         since: range.since,
         forced: options.force,
+        worn: false,
     };
-    let (memory, forgotten) = match Progress::read(client, group, selection.topic()).await {
-        Err(error) if is_unusable_group(&error) && options.again => (Progress::default(), Some(error.to_string())),
-        Err(error) if is_unusable_group(&error) => {
-            let reason = format!("{error}; grant this user Read on the group, or replay everything with --again");
-            return Err(AdminError::refused(format!("reading replay progress from group '{group}'"), reason));
-        }
-        memory => (memory.tried(|| format!("reading replay progress from group '{group}'"))?, None),
-    };
-    if !memory.with(&choice, &range.starts, &range.ends, &[], &Holds::new()).fits() {
+    if !memory.has_room_for(&choice, range, &Holds::new()) {
         let reason = format!(
             "group '{group}' cannot track another filter; replay all dead letters of a topic once, without --reason \
              and --since, or use another --group"
         );
         return Err(AdminError::refused("selecting dead letters", reason));
     }
-    let earlier = Duplicates::before(client, selection, range).await?;
-    Ok(Due { choice, memory, forgotten, is_again: options.again, earlier, verdicts: None })
+
+    // After the progress was read, so that it includes every letter that the progress names.
+    let whole = Selection::of(selection.topic(), &[]);
+    let log = Box::pin(whole.range(client)).await?.unwrap_or_default();
+    let earlier = Box::pin(Duplicates::before(client, selection, range)).await?;
+    let mut due = Due {
+        choice,
+        memory,
+        forgotten,
+        is_again: options.again,
+        earlier,
+        verdicts: None,
+        trusted: options.trusted.clone(),
+        log: Range { stamps: range.stamps.clone(), ..log },
+        superseded: Superseded::default(),
+        resumed: BTreeSet::new(),
+    };
+    due.superseded = Superseded::find(client, selection, range, &due).await?;
+    Ok(due)
 }
 
 /// Plans the letters whose writers may write their targets, and adds those verdicts to `due`.
@@ -183,7 +245,14 @@ async fn authorized_plan(
     due: &mut Due,
 ) -> Result<Plan, AdminError> {
     let selection = &options.selection;
-    let plan = Plan::make(client, selection, range, due).await?;
+    let mut plan = Box::pin(Plan::make(client, selection, range, due)).await?;
+
+    // The limit on replays ends loops, and must not strand a letter whose schema is fixed. The progress could not name any number
+    // of single letters, so the other worn ones are tried once more too.
+    if plan.forecast.has_fixed {
+        due.choice.worn = true;
+        plan = Box::pin(Plan::make(client, selection, range, due)).await?;
+    }
     if range.stamps.allows_everyone {
         return Ok(plan);
     }
@@ -195,7 +264,7 @@ async fn authorized_plan(
         return Ok(plan);
     }
 
-    if !due.memory.with(&due.choice, &range.starts, &range.ends, &[], &holds).fits() {
+    if !due.memory.has_room_for(&due.choice, range, &holds) {
         let reason = format!(
             "group '{}' cannot track so many writers that may not write their targets; select fewer dead letters, \
              or use another --group",
@@ -203,63 +272,33 @@ async fn authorized_plan(
         );
         return Err(AdminError::refused("selecting dead letters", reason));
     }
-    Plan::make(client, selection, range, due).await
+    Box::pin(Plan::make(client, selection, range, due)).await
 }
 
-/// Commits the progress of a replay.
-struct ProgressWriter<'a> {
-    client: &'a Client,
-    /// None if the user may not use the group.
-    lock: Option<&'a GroupLock>,
-    group: &'a str,
-    topic: &'a str,
-    range: &'a Range,
-    due: &'a Due,
-}
-
-impl ProgressWriter<'_> {
-    async fn write(&self, done: &BTreeMap<i32, i64>, refused: &[(i32, i64)]) -> Result<(), AdminError> {
-        let Some(lock) = self.lock else { return Ok(()) };
-        let memory = self.due.memory.with(&self.due.choice, &self.range.starts, done, refused, &self.due.holds());
-        memory.write(lock, self.group, self.topic).await
-    }
-}
-
+/// Reads the range again, and gives the sender what is due.
 async fn send(
-    notes: &ProgressWriter<'_>,
+    client: &Client,
     selection: &Selection,
+    (range, due): (&Range, &Due),
     total: u64,
     sender: &mut Sender<'_>,
 ) -> Result<(), AdminError> {
     let bar = selection.bar(total);
-    let mut reader = Reader::new(notes.client, selection, notes.range, indicatif::ProgressBar::hidden()).await?;
-    let failed = |Sender { sent, unconfirmed, .. }: &Sender<'_>| match unconfirmed {
-        0 => format!("replaying dead letters, after {sent} of {total}"),
-        _ => format!(
-            "replaying dead letters, after {sent} of {total} ({unconfirmed} more may be stored, and the next replay \
-             sends them again)"
-        ),
-    };
-    let (mut noted, mut duplicates) = (0, notes.due.earlier.clone());
+    let mut reader = Reader::new(client, selection, range, indicatif::ProgressBar::hidden()).await?;
+    let mut duplicates = due.earlier.clone();
     while let Some(letters) = reader.next().await? {
-        for letter in letters.iter().filter(|letter| duplicates.insert(letter) && notes.due.has(letter)) {
-            let added = sender.add(letter).await;
-            added.tried(|| failed(sender))?;
+        for letter in &letters {
+            if duplicates.insert(letter) && due.has(letter) {
+                sender.add(letter).await?;
+            }
         }
         bar.set_position(sender.sent);
         if sender.has_given_up() {
             break;
         }
-        // An interrupted replay resumes here.
-        if sender.sent > noted {
-            notes.write(&sender.done, &sender.refused).await?;
-            noted = sender.sent;
-        }
     }
-    if !sender.has_given_up() {
-        let flushed = sender.flush().await;
-        flushed.tried(|| failed(sender))?;
-    }
+
+    Box::pin(sender.flush()).await?;
     bar.finish_and_clear();
     Ok(())
 }

@@ -1,235 +1,238 @@
-//! Produces the records in chunks. A broker rejects a whole batch for one bad record, so a rejected chunk is retried in halves
-//! until the records at fault are alone.
+//! Produces the letters that are due, a chunk of neighbouring offsets at a time. A chunk goes out in waves (`wave`), and the progress
+//! is committed before each. A broker rejects a whole batch for one bad record, so a rejected batch is retried in halves until the
+//! records at fault are alone.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
 
-use parking_lot::Mutex;
-use stream_client::{Client, ClientError, Delivery, Producer, ProducerOptions, ProducerRecord, partition_for_key};
-use stream_codec::compression::Compression;
-use stream_types::ErrorCode;
+use stream_client::{Client, ClientError};
 
 use super::letter::Letter;
-use super::plan::Destination;
+use super::plan::{Destination, Due};
+use super::progress::{Position, ProgressStore, REFUSED_MAX};
+use super::read::Range;
+use super::wave::{WAVE_BYTES, Wave};
+use crate::error::{AdminError, Tried};
 
-/// Letters that are sent together, at most, and their size (bytes).
-const CHUNK_LETTERS: usize = 1_000;
-const CHUNK_BYTES: usize = 8 << 20;
-/// After this many rejections the topic's configuration must be wrong.
-const REFUSED_MAX: usize = 1_000;
+/// The offsets that a chunk spans at most. The progress has a bit for each.
+const CHUNK_OFFSETS: i64 = 1024;
+/// Half of the default `max.message.bytes`.
+const BATCH_BYTES: usize = 512 << 10;
+
+/// The batches of one topic that wait to be sent, by partition and in their order.
+type Batches = BTreeMap<i32, VecDeque<Vec<Letter>>>;
 
 /// Produces the records of dead letters, and counts the results.
 #[derive(Debug)]
 pub(super) struct Sender<'a> {
     client: &'a Client,
+    store: &'a ProgressStore<'a>,
+    range: &'a Range,
+    due: &'a Due,
     destinations: &'a BTreeMap<String, Destination>,
     /// Names this run, if it sends everything again.
     run: Option<String>,
-    chunk: Vec<Item>,
+    /// The producer id and epoch of the last wave.
+    producer: Option<(i64, i16)>,
+    /// Letters of one partition of the dead-letter topic.
+    chunk: Vec<Letter>,
     chunk_bytes: usize,
+    /// The offsets of the chunk that are neither stored nor recorded as rejected.
+    unsettled: BTreeSet<i64>,
+    position: Position,
     pub(super) sent: u64,
-    /// Records that were sent, and neither acknowledged nor rejected.
-    pub(super) unconfirmed: u64,
-    /// Partition and offset of the rejected dead letters.
-    pub(super) refused: Vec<(i32, i64)>,
-    /// Which letter was refused first, and why.
-    pub(super) first_refusal: Option<(String, ClientError)>,
-    /// The first offset of each dead-letter partition that is not processed yet.
-    pub(super) done: BTreeMap<i32, i64>,
-}
-
-/// A record, and the position of its dead letter.
-#[derive(Debug)]
-struct Item {
-    topic: String,
-    partition: i32,
-    record: ProducerRecord,
-    place: (i32, i64),
-}
-
-/// The result for one chunk.
-#[derive(Debug)]
-struct Attempt {
-    stored: u64,
-    unconfirmed: u64,
-    /// Those that were not stored, and the first reason.
-    failed: Option<(Vec<Item>, ClientError)>,
+    pub(super) rejections: usize,
+    /// Which letter was rejected first, and why.
+    pub(super) first_rejection: Option<(String, ClientError)>,
 }
 
 impl<'a> Sender<'a> {
     pub(super) fn new(
         client: &'a Client,
+        store: &'a ProgressStore<'a>,
+        range: &'a Range,
+        due: &'a Due,
         destinations: &'a BTreeMap<String, Destination>,
-        is_again: bool,
     ) -> Sender<'a> {
         Sender {
             client,
+            store,
+            range,
+            due,
             destinations,
-            run: is_again.then(|| format!("again-{:016x}", RandomState::new().hash_one(()))),
+            run: due.is_again.then(|| format!("again-{:016x}", RandomState::new().hash_one(()))),
+            producer: None,
             chunk: Vec::new(),
             chunk_bytes: 0,
-            sent: 0,
-            unconfirmed: 0,
-            refused: Vec::new(),
-            first_refusal: None,
-            done: BTreeMap::new(),
+            unsettled: BTreeSet::new(),
+            position: Position { is_again: due.is_again, ..Position::default() },
+            sent: due.resumed.len() as u64,
+            rejections: 0,
+            first_rejection: None,
         }
     }
 
-    /// Whether so much was rejected that the rest would be too.
+    /// Whether more letters were rejected than the progress can record.
     pub(super) fn has_given_up(&self) -> bool {
-        self.refused.len() >= REFUSED_MAX
+        self.rejections > REFUSED_MAX
     }
 
-    /// Adds a dead letter, and sends the chunk if it is full.
-    pub(super) async fn add(&mut self, letter: &Letter) -> Result<(), ClientError> {
-        let partitions = self.destinations.get(&letter.topic).map_or(1, |destination| destination.partitions);
-        let letter = letter.detached();
+    /// Adds a dead letter, after sending the chunk that it does not fit into.
+    pub(super) async fn add(&mut self, letter: &Letter) -> Result<(), AdminError> {
+        let is_apart =
+            |first: &Letter| first.partition != letter.partition || letter.offset - first.offset >= CHUNK_OFFSETS;
+        if self.chunk_bytes >= WAVE_BYTES || self.chunk.first().is_some_and(is_apart) {
+            Box::pin(self.flush()).await?;
+        }
+
         self.chunk_bytes += letter.size();
-        let mut record = letter.record();
-        if self.destinations.get(&letter.topic).is_none_or(|destination| destination.may_deduplicate) {
-            record.headers.extend(letter.attempt_header(self.run.as_deref()));
-        }
-        let partition = partition(&record, partitions);
-        record.partition = Some(partition);
-        let place = (letter.partition, letter.offset);
-        self.chunk.push(Item { topic: letter.topic, partition, record, place });
-        if self.chunk.len() < CHUNK_LETTERS && self.chunk_bytes < CHUNK_BYTES { Ok(()) } else { self.flush().await }
-    }
-
-    /// Sends the chunk.
-    pub(super) async fn flush(&mut self) -> Result<(), ClientError> {
-        self.chunk_bytes = 0;
-        let chunk = std::mem::take(&mut self.chunk);
-        let places: Vec<(i32, i64)> = chunk.iter().map(|item| item.place).collect();
-        let mut parts = vec![chunk];
-        while let Some(part) = parts.pop() {
-            if part.is_empty() {
-                continue;
-            }
-            let attempt = attempt(self.client, part).await?;
-            self.sent += attempt.stored;
-            self.unconfirmed += attempt.unconfirmed;
-            let Some((mut failed, error)) = attempt.failed else { continue };
-            if !is_about_records(&error) {
-                return Err(error);
-            }
-            if let [item] = failed.as_slice() {
-                let (partition, offset) = item.place;
-                self.refused.push(item.place);
-                let what = format!("the dead letter at offset {offset} of partition {partition}");
-                self.first_refusal.get_or_insert((what, error));
-                continue;
-            }
-            let second = failed.split_off(failed.len() / 2);
-            parts.push(second);
-            parts.push(failed);
-        }
-        self.done.extend(places.into_iter().map(|(partition, offset)| (partition, offset + 1)));
+        self.chunk.push(letter.detached());
         Ok(())
     }
-}
 
-/// The partition that the record was sent to, because producers differ in how they choose one. If it is gone, the one that Java's would choose.
-fn partition(record: &ProducerRecord, partitions: i32) -> i32 {
-    match (record.partition, &record.key) {
-        (Some(partition), _) if (0..partitions).contains(&partition) => partition,
-        (_, Some(key)) => partition_for_key(key, partitions),
-        (partition, None) => partition.unwrap_or(0).checked_rem_euclid(partitions).unwrap_or(0),
+    /// Sends the chunk, unless the replay has given up.
+    pub(super) async fn flush(&mut self) -> Result<(), AdminError> {
+        let chunk = std::mem::take(&mut self.chunk);
+        self.chunk_bytes = 0;
+        let Some((source, end)) = chunk.last().map(|last| (last.partition, last.offset + 1)) else { return Ok(()) };
+        if self.has_given_up() {
+            return Ok(());
+        }
+
+        self.unsettled = chunk.iter().map(|letter| letter.offset).collect();
+        self.position.ahead = Some((source, Default::default()));
+        let mut by_topic = BTreeMap::<String, Vec<Letter>>::new();
+        for letter in chunk {
+            by_topic.entry(letter.topic.clone()).or_default().push(letter);
+        }
+
+        for (topic, letters) in by_topic {
+            let destination = Destination::of(self.destinations, &topic)?;
+            let mut batches = batches_of(letters, destination.partitions);
+            while !batches.is_empty() && !self.has_given_up() {
+                Box::pin(self.send_wave((source, end), &topic, destination, &mut batches)).await?;
+            }
+        }
+        Ok(())
     }
-}
 
-/// Whether other records may be accepted.
-fn is_about_records(error: &ClientError) -> bool {
-    use ErrorCode::{CorruptMessage, InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
-    matches!(
-        error.code(),
-        Some(InvalidRecord | InvalidTimestamp | MessageTooLarge | RecordListTooLarge | CorruptMessage)
-    )
-}
+    /// Commits the progress for the last time. `is_whole` says that every letter of the range has had its turn.
+    pub(super) async fn finish(&mut self, is_whole: bool) -> Result<(), AdminError> {
+        if is_whole {
+            self.position.done = self.range.ends.clone();
+            self.position.is_finished = true;
+        }
+        self.commit().await
+    }
 
-async fn attempt(client: &Client, items: Vec<Item>) -> Result<Attempt, ClientError> {
-    // Every consumer reads gzip. One request at a time: the batches of a partition stay in order.
-    let options = ProducerOptions { compression: Compression::Gzip, in_flight: 1, ..ProducerOptions::default() };
-    let deliveries = Arc::new(Mutex::new(Vec::new()));
-    let heard = Arc::clone(&deliveries);
-    let mut producer = Producer::start(client.clone(), options, move |delivery| heard.lock().push(delivery)).await?;
-    let mut result = Ok(());
-    for item in &items {
-        result = producer.send(&item.topic, item.record.clone()).await;
-        if result.is_err() {
-            break;
+    /// Sends the first batch of each partition. The chunk is of the partition `source`, and ends before the offset `end`.
+    async fn send_wave(
+        &mut self,
+        (source, end): (i32, i64),
+        topic: &str,
+        destination: &Destination,
+        batches: &mut Batches,
+    ) -> Result<(), AdminError> {
+        let letters: Vec<Letter> = batches.values_mut().filter_map(VecDeque::pop_front).flatten().collect();
+        let (producer_id, epoch) = self.next_epoch().await?;
+        let mut wave = Wave {
+            topic: topic.to_owned(),
+            partitions: destination.partitions,
+            offsets: letters.iter().map(|letter| letter.offset).collect(),
+            producer_id,
+            epoch,
+            run: self.run.clone(),
+        };
+
+        // Before the wave: once a batch may be stored, every later replay has to know its producer and its letters.
+        self.advance(source, end);
+        self.position.wave = Some((source, wave.clone()));
+        self.commit().await?;
+
+        let settled = wave.send(self.client, destination, letters).await;
+        let mut in_doubt: BTreeSet<i64> = wave.offsets.iter().collect();
+        for offset in settled.stored.iter() {
+            in_doubt.remove(&offset);
+            self.unsettled.remove(&offset);
+            self.sent += 1;
+        }
+        if let Some((_, ahead)) = &mut self.position.ahead {
+            ahead.extend(settled.stored.iter());
+        }
+        for (partition, letters, error) in settled.rejected {
+            for letter in &letters {
+                in_doubt.remove(&letter.offset);
+            }
+            self.reject(letters, error, batches.entry(partition).or_default());
+        }
+        batches.retain(|_, waiting| !waiting.is_empty());
+
+        wave.offsets = in_doubt.into_iter().collect();
+        self.position.wave = (!wave.offsets.is_empty()).then_some((source, wave));
+        self.advance(source, end);
+        settled.error.map_or(Ok(()), Err).tried(|| format!("replaying dead letters to topic '{topic}'"))
+    }
+
+    /// Records a single letter as rejected, and puts the halves of a larger batch back in front of the `waiting` ones.
+    fn reject(&mut self, mut letters: Vec<Letter>, error: ClientError, waiting: &mut VecDeque<Vec<Letter>>) {
+        let &[Letter { partition, offset, .. }] = letters.as_slice() else {
+            waiting.push_front(letters.split_off(letters.len() / 2));
+            waiting.push_front(letters);
+            return;
+        };
+
+        self.rejections += 1;
+        let what = format!("the dead letter at offset {offset} of partition {partition}");
+        self.first_rejection.get_or_insert((what, error));
+
+        // Beyond the limit it stays unsettled, so the progress does not pass it.
+        if !self.has_given_up() {
+            self.unsettled.remove(&offset);
+            self.position.refused.push((partition, offset));
         }
     }
-    let flushed = producer.flush().await;
-    let Err(error) = flushed.and(result) else {
-        return Ok(Attempt { stored: items.len() as u64, unconfirmed: 0, failed: None });
-    };
-    let count = items.len();
-    let deliveries = deliveries.lock();
-    let failed = not_stored(items, &deliveries);
-    let in_doubt = deliveries.iter().filter(|delivery| delivery.may_be_stored);
-    let unconfirmed = in_doubt.map(|delivery| u64::from(delivery.records.unsigned_abs())).sum();
-    Ok(Attempt { stored: (count - failed.len()) as u64, unconfirmed, failed: Some((failed, error)) })
+
+    fn advance(&mut self, source: i32, end: i64) {
+        self.position.done.insert(source, self.unsettled.first().copied().unwrap_or(end));
+    }
+
+    /// A producer without a transactional id may raise its own epoch (KIP-360).
+    async fn next_epoch(&mut self) -> Result<(i64, i16), AdminError> {
+        let next = match self.producer {
+            Some((id, epoch)) if epoch < i16::MAX - 1 => (id, epoch + 1),
+            _ => {
+                let identity = self.client.init_producer_id().await;
+                let (id, epoch) = identity.tried(|| "replaying dead letters".to_owned())?;
+                (id.0, epoch.0)
+            }
+        };
+        self.producer = Some(next);
+        Ok(next)
+    }
+
+    async fn commit(&self) -> Result<(), AdminError> {
+        let due = self.due;
+        self.store.write(&due.memory.with(&due.choice, &self.range.starts, &self.position, &due.holds())).await
+    }
 }
 
-/// The records that no successful delivery held.
-fn not_stored(items: Vec<Item>, deliveries: &[Delivery]) -> Vec<Item> {
-    let mut outcomes: HashMap<(String, i32), VecDeque<(i32, bool)>> = HashMap::new();
-    for delivery in deliveries {
-        let outcome = (delivery.records, delivery.result.is_ok());
-        outcomes.entry((delivery.topic.to_string(), delivery.partition)).or_default().push_back(outcome);
-    }
-    let mut is_stored = |item: &Item| {
-        let Some(batches) = outcomes.get_mut(&(item.topic.clone(), item.partition)) else { return false };
-        let Some((left, is_stored)) = batches.front_mut() else { return false };
-        let is_stored = *is_stored;
-        *left -= 1;
-        if *left <= 0 {
-            batches.pop_front();
+/// Divides the letters for one topic into batches.
+fn batches_of(letters: Vec<Letter>, partitions: i32) -> Batches {
+    let mut batches = Batches::new();
+    let mut open_bytes = BTreeMap::<i32, usize>::new();
+    for letter in letters {
+        let partition = letter.target_partition(partitions);
+        let waiting = batches.entry(partition).or_default();
+        let bytes = open_bytes.entry(partition).or_default();
+
+        *bytes += letter.size();
+        match waiting.back_mut() {
+            Some(open) if *bytes <= BATCH_BYTES => open.push(letter),
+            _ => {
+                *bytes = letter.size();
+                waiting.push_back(vec![letter]);
+            }
         }
-        is_stored
-    };
-    items.into_iter().filter(|item| !is_stored(item)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn item(partition: i32, offset: i64) -> Item {
-        Item { topic: "usage".into(), partition, record: ProducerRecord::default(), place: (0, offset) }
     }
-
-    #[test]
-    fn what_was_not_stored_is_known_by_the_order() {
-        let delivery = |partition, records, is_stored: bool| Delivery {
-            topic: "usage".into(),
-            partition,
-            result: if is_stored { Ok(0) } else { Err(ClientError::refused("x", ErrorCode::InvalidRecord)) },
-            records,
-            bytes: 0,
-            may_be_stored: false,
-            sent_at: Vec::new(),
-            numbers: (1, 1),
-        };
-        let items = vec![item(0, 0), item(1, 1), item(0, 2), item(0, 3), item(1, 4), item(0, 5)];
-        let deliveries = [delivery(0, 2, true), delivery(1, 1, false), delivery(0, 1, false), delivery(1, 1, true)];
-        let failed: Vec<i64> = not_stored(items, &deliveries).iter().map(|item| item.place.1).collect();
-        assert_eq!(failed, [1, 3, 5]);
-    }
-
-    #[test]
-    fn records_go_to_the_partition_that_they_came_from() {
-        let record = |partition, key: Option<&'static str>| ProducerRecord {
-            partition,
-            key: key.map(Into::into),
-            ..ProducerRecord::default()
-        };
-        assert_eq!(partition(&record(Some(3), Some("a")), 4), 3);
-        assert_eq!(partition(&record(Some(5), Some("a")), 4), partition_for_key(b"a", 4));
-        assert_eq!(partition(&record(Some(5), None), 4), 1);
-        assert_eq!(partition(&record(None, None), 4), 0);
-    }
+    batches
 }

@@ -63,6 +63,8 @@ pub struct LettersToReplay<'a> {
     pub reason: Option<&'a str>,
     /// Also those that were replayed before.
     pub again: bool,
+    /// See [`ReplayOptions::force`].
+    pub force: bool,
     /// See [`ReplayOptions::trusted`].
     pub trusted: &'a [String],
     /// Only those before the [`Replayed::ends`] of a preview.
@@ -106,7 +108,7 @@ pub async fn replay_letters(
         selection,
         group: REPLAY_GROUP.to_owned(),
         again: wanted.again,
-        force: false,
+        force: wanted.force,
         trusted: wanted.trusted.to_vec(),
     };
     let Some(mut replay) = Replay::prepare(client, &options).await? else { return Ok(Replayed::default()) };

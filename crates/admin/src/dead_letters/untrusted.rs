@@ -30,6 +30,10 @@ impl Untrusted {
         held.targets.insert(letter.topic.clone());
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// A line for each writer.
     pub(super) fn notes(&self, has_flags: bool) -> Vec<String> {
         let mut notes = Vec::new();

@@ -41,11 +41,11 @@ pub(super) fn check_trusted(names: &[String]) -> Result<(), AdminError> {
 }
 
 impl Writes {
-    /// The letters of a partition come in the order of their offsets.
     pub(super) fn add(&mut self, letter: &Letter) {
         if letter.writer != LetterWriter::Broker {
             let first_offsets = self.0.entry((letter.writer.clone(), letter.topic.clone())).or_default();
-            first_offsets.entry(letter.partition).or_insert(letter.offset);
+            let first = first_offsets.entry(letter.partition).or_insert(letter.offset);
+            *first = letter.offset.min(*first);
         }
     }
 

@@ -132,7 +132,7 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
     let (client, wait) = (pages.client_within(WAIT_MAX), if executes { REPLAY_WAIT_MAX } else { WAIT_MAX });
     let replay = async { Ok::<_, String>(replay_letters(&client, wanted, executes, announce).await) };
     let late = |why: String| match executes {
-        true => format!("{why} Some dead letters may have been replayed; a new preview shows what is left."),
+        true => format!("{why} Some dead letters may have been replayed; a new replay sends the rest."),
         false => why,
     };
     let replayed = block_on(wait, replay).map_err(|why| Refused::unavailable(late(why)))?;

@@ -38,7 +38,7 @@ pub struct ReplayArguments {
     /// Also replay dead letters that were replayed before
     #[arg(long)]
     again: bool,
-    /// Also replay truncated events, undecodable bodies, and records that were already replayed three times
+    /// Also replay truncated events, undecodable bodies, and records that still fail after three replays
     #[arg(long)]
     force: bool,
     /// Also replay the dead letters of this writer, which may not write their topic: User:NAME, or unknown; may be repeated
@@ -75,14 +75,15 @@ pub(crate) async fn run(arguments: ReplayArguments) -> Result<(), CliError> {
         show(&options.selection, plan, &replay.destinations)?;
     }
     if arguments.dry_run || plan.counts.total() == 0 {
-        return match is_json {
+        match is_json {
             true => report(plan, None),
             false if plan.counts.total() == 0 => Ok(()),
             false => print(&format!(
                 "this was a preview; without --dry-run they are replayed, and group '{}' tracks the progress\n",
                 options.group
             )),
-        };
+        }?;
+        return check_writers(plan);
     }
     if !arguments.yes {
         let cluster = ClusterName::of(&arguments.connection, &client).await?;
@@ -90,7 +91,17 @@ pub(crate) async fn run(arguments: ReplayArguments) -> Result<(), CliError> {
     }
     let outcome = replay.run(&client, options).await?;
     if is_json { report(&replay.plan, Some(&outcome)) } else { tell(options, &replay, &outcome) }?;
-    outcome.refusal.map_or(Ok(()), |refusal| Err(CliError::refused("replaying dead letters", refusal)))
+    if let Some(refusal) = outcome.refusal {
+        return Err(CliError::refused("replaying dead letters", refusal));
+    }
+    check_writers(&replay.plan)
+}
+
+/// After the replay, so that a forged letter cannot keep a script from sending the others.
+fn check_writers(plan: &Plan) -> Result<(), CliError> {
+    let Some(writer) = plan.mistyped_writer() else { return Ok(()) };
+    let reason = "it has written none of these dead letters, and those of other writers were skipped; check the name";
+    Err(CliError::refused(format!("trusting '{writer}'"), reason))
 }
 
 fn show(selection: &Selection, plan: &Plan, destinations: &BTreeMap<String, Destination>) -> Result<(), CliError> {

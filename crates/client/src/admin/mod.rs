@@ -52,3 +52,4 @@ pub(crate) mod share_groups;
 pub(crate) mod streams_groups;
 pub(crate) mod topic_problems;
 pub(crate) mod transactions;
+pub(crate) mod validate_records;

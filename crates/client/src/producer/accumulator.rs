@@ -79,6 +79,8 @@ pub(super) struct ReadyBatch {
     pub(super) batch: Bytes,
     /// An attempt has failed without showing that the batch was not appended.
     pub(super) is_in_doubt: bool,
+    /// The producer has sent no earlier batch to the partition.
+    pub(super) is_first: bool,
     records: i32,
     bytes: usize,
     sent_at: Vec<Instant>,
@@ -232,6 +234,7 @@ impl Shared {
             partition,
             batch: Bytes::new(),
             is_in_doubt: false,
+            is_first: sequence == Sequence(0),
             records,
             bytes: building.bytes,
             sent_at: building.sent_at,

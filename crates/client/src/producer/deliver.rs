@@ -34,7 +34,7 @@ pub(super) async fn deliver(shared: &Arc<Shared>, leader: i32, batches: Vec<Read
                 // The error of a later attempt says nothing about this one.
                 batch.is_in_doubt |= result.as_ref().is_err_and(may_have_appended);
                 match result {
-                    Err(error) if is_worth_repeating(shared, &error) => {
+                    Err(error) if is_worth_repeating(shared, &batch, &error) => {
                         last_error = Some(error);
                         waiting.push(batch);
                     }
@@ -62,8 +62,9 @@ fn may_have_appended(error: &ClientError) -> bool {
 }
 
 /// An idempotent batch whose predecessor is still being repeated is out of order until that one is stored.
-fn is_worth_repeating(shared: &Shared, error: &ClientError) -> bool {
-    let overtaken = shared.options.idempotent && error.code() == Some(ErrorCode::OutOfOrderSequenceNumber);
+fn is_worth_repeating(shared: &Shared, batch: &ReadyBatch, error: &ClientError) -> bool {
+    let overtaken =
+        shared.options.idempotent && !batch.is_first && error.code() == Some(ErrorCode::OutOfOrderSequenceNumber);
     let unknown = error.code() == Some(ErrorCode::UnknownTopicOrPartition);
     let repeats = error.is_retriable() || overtaken || unknown;
     repeats && shared.failed().is_none()

@@ -159,12 +159,22 @@ impl Producer {
         on_delivery: impl Fn(Delivery) + Send + Sync + 'static,
     ) -> Result<Producer, ClientError> {
         let identity = match options.idempotent {
-            true => init_producer_id(&client).await?,
+            true => client.init_producer_id().await?,
             false => (ProducerId::NONE, ProducerEpoch::NONE),
         };
+        Ok(Producer::with_identity(client, options, identity, on_delivery))
+    }
+
+    /// A producer with this id and epoch. Its first batch of each partition has the sequence 0.
+    pub fn with_identity(
+        client: Client,
+        options: ProducerOptions,
+        identity: (ProducerId, ProducerEpoch),
+        on_delivery: impl Fn(Delivery) + Send + Sync + 'static,
+    ) -> Producer {
         let shared = Arc::new(Shared::new(client.clone(), options, identity, Arc::new(on_delivery)));
         let task = tokio::spawn(sender::run(Arc::clone(&shared))).abort_handle();
-        Ok(Producer { client, shared, topics: HashMap::new(), taken: 0, task })
+        Producer { client, shared, topics: HashMap::new(), taken: 0, task }
     }
 
     /// Takes a record; waits while too much is buffered.
@@ -222,16 +232,22 @@ impl Producer {
     }
 }
 
-async fn init_producer_id(client: &Client) -> Result<(ProducerId, ProducerEpoch), ClientError> {
-    let request =
-        InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: 60_000, ..Default::default() };
-    let mut retry = client.retry();
-    loop {
-        // Version 6 is unstable in Kafka.
-        let response = client.call_versioned(Target::Any, 5, |_| request.clone()).await?;
-        match ClientError::check("producer id", response.error_code, None) {
-            Ok(()) => return Ok((ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch))),
-            Err(error) => retry.after(error).await?,
+impl Client {
+    /// A new id for an idempotent producer, with its first epoch.
+    ///
+    /// # Errors
+    /// Kafka's error, or when no broker responds in time.
+    pub async fn init_producer_id(&self) -> Result<(ProducerId, ProducerEpoch), ClientError> {
+        let request =
+            InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: 60_000, ..Default::default() };
+        let mut retry = self.retry();
+        loop {
+            // Version 6 is unstable in Kafka.
+            let response = self.call_versioned(Target::Any, 5, |_| request.clone()).await?;
+            match ClientError::check("producer id", response.error_code, None) {
+                Ok(()) => return Ok((ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch))),
+                Err(error) => retry.after(error).await?,
+            }
         }
     }
 }

@@ -62,11 +62,11 @@ fn apply(pages: &Pages, change: &Change, pinned: Option<&Pinned>, executes: bool
         Change::RegisterSchema { subject, kind, schema, uses } => {
             schemas::register(pages, (subject, kind), schema, uses, executes)
         }
-        Change::Replay { letters, topic, reason, again, trusted } => {
+        Change::Replay { letters, topic, reason, again, force, trusted } => {
             let (topic, reason) = (topic.as_deref(), reason.as_deref());
             dead_letters::replay(
                 pages,
-                LettersToReplay { letters, topic, reason, again: *again, trusted, ends: ends(letters) },
+                LettersToReplay { letters, topic, reason, again: *again, force: *force, trusted, ends: ends(letters) },
                 executes,
             )
         }

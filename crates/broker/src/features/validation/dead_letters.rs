@@ -7,7 +7,6 @@ use stream_client::partition_for_key;
 use stream_codec::batch::{BatchBuilder, BatchError, RecordHeader, set_stamp};
 use stream_codec::compression::Compression;
 use stream_log::CheckedBatch;
-use stream_metadata::ConfigResource;
 use stream_rpc::{CallError, Lane, Route};
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition, WallMillis};
 
@@ -73,9 +72,7 @@ impl Validation {
     }
 
     fn rejecting_rules(&self, target: &str) -> Option<TopicValidation> {
-        let (image, resource) = (self.context.image(), ConfigResource::topic(target));
-        let rules = TopicValidation::read(target, |key| image.configs().value(&resource, key).map(str::to_owned));
-        rules.filter(|rules| !rules.moves_away)
+        self.rules_of(target).filter(|rules| !rules.moves_away)
     }
 
     fn is_valid(&self, rules: &TopicValidation, batch: Bytes) -> bool {

@@ -13,9 +13,10 @@ mod validate;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stream_client::LetterWriter;
+use stream_client::{LetterWriter, TrialResult};
 use stream_codec::batch::BatchBuilder;
 use stream_log::{BatchIds, CheckedBatch};
+use stream_metadata::ConfigResource;
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_partition::Refusal;
 use stream_schema::Named;
@@ -197,6 +198,27 @@ impl Validation {
             Ok((batch, letters)) => Verdict::Append(batch, letters),
             Err(error) => Verdict::Refuse(AppendOutcome::refused(ErrorCode::CorruptMessage, error.to_string())),
         }
+    }
+
+    /// What validation would make of a batch, without storing or counting anything; takes its time.
+    pub(crate) fn try_out(&self, topic: &str, batch: &CheckedBatch, freshness: Freshness) -> TrialResult {
+        let Some(rules) = self.rules_of(topic) else { return TrialResult::NotValidated };
+        if freshness != Freshness::Current {
+            return TrialResult::Unknown;
+        }
+
+        match validate(&self.schemas, &rules, batch, Pace::Blocking, &mut None) {
+            Ok(faults) => TrialResult::Faults(
+                faults.into_iter().map(|fault| (fault.place, (fault.path, fault.message))).collect(),
+            ),
+            Err(Unvalidated(message)) => TrialResult::Rejected(message),
+        }
+    }
+
+    /// From the metadata, for a topic that may have no replica here.
+    fn rules_of(&self, topic: &str) -> Option<TopicValidation> {
+        let (image, resource) = (self.context.image(), ConfigResource::topic(topic));
+        TopicValidation::read(topic, |key| image.configs().value(&resource, key).map(str::to_owned))
     }
 
     /// Whether there are schemas that this broker has not read yet, as after its start.

@@ -23,6 +23,7 @@ mod restore_topic;
 mod retention_forecast;
 mod set_aside;
 mod share_state;
+mod validate_records;
 
 use std::sync::Arc;
 
@@ -212,6 +213,7 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::CheckPartitions => {
             request.ready(&response(check_partitions::serve(&broker, &request.session, &content)))
         }
+        MessageKind::ValidateRecords => validate_records::handle(broker, request, content),
         MessageKind::StampRules => request.ready(&response(dead_letters::stamp_rules(&broker, &content))),
         MessageKind::AuthorizeWriters => dead_letters::authorize_writers(broker, request, content),
         MessageKind::TakePlan => serve(request, content, |take: TakePlanRequest| async move {
