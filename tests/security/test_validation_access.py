@@ -334,6 +334,9 @@ def test_a_forged_dead_letter_waits_until_its_writer_is_trusted(production, topi
     words = ("dead-letters", "replay", letters, "--topic", bills)
     assert f"may not write {bills}; --trust User:{gateway} sends them" in production.command(*words, "--dry-run")
     assert "User:NAME or unknown" in production.run(*words, "--trust", gateway).stderr
+    mistyped = production.run(*words, "--trust", f"User:{gateway}x")
+    assert mistyped.returncode == 1
+    assert "check the name" in mistyped.stderr
     assert replay(production, letters, bills, "--trust", "User:admin", "--trust", "unknown")["sent"] == 0
 
     # Trusting it sends what was held back, once, and nothing else again.

@@ -143,6 +143,10 @@ impl Lineage {
     fn of(letter: &Letter, replays: u32) -> Lineage {
         let mut hasher = DefaultHasher::new();
         (&letter.topic, &letter.key, &letter.value, replays).hash(&mut hasher);
+        if letter.key.is_none() {
+            // Equal records can then be in several partitions, and a replay may have reached only one of them.
+            letter.topic_partition.unwrap_or(0).hash(&mut hasher);
+        }
         for header in letter.headers.iter().filter(|header| !header.key.starts_with(PREFIX.as_bytes())) {
             (&header.key, &header.value).hash(&mut hasher);
         }

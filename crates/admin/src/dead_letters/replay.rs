@@ -30,7 +30,7 @@ pub struct ReplayOptions {
     pub group: String,
     /// Also dead letters that were replayed before.
     pub again: bool,
-    /// Also records that were replayed three times, truncated events and undecodable bodies.
+    /// Also records that still fail after three replays, truncated events and undecodable bodies.
     pub force: bool,
     /// The writers whose dead letters are sent although they may not write the target: principals, or `unknown`.
     pub trusted: Vec<String>,

@@ -140,7 +140,7 @@ fn a_replay_stops_at_the_101st_rejection_and_repeats_nothing() {
         // Every other one is too large, also when it is compressed.
         let noise = |number: u64| format!("{:016x}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29));
         let large = |number: u64| (1..64).map(|part| noise(number * 64 + part)).collect::<String>();
-        let mut values: Vec<String> = (0..120).flat_map(|number| [number.to_string(), large(number)]).collect();
+        let mut values: Vec<String> = (0..120_u64).flat_map(|number| [number.to_string(), large(number)]).collect();
         write_letters(&cluster, &values, 1).await;
 
         for sent in [101, 0] {
