@@ -164,7 +164,12 @@ const ROUTES: &[Route] = &[
             ("tombstone", "boolean", "Whether the value is null."),
             ("headers", "object", "Names with their values."),
             ("partition", "integer", "The key's partition without it."),
-            ("source", "string", "`PARTITION:OFFSET` of a record to resend; it supplies what is not given."),
+            (
+                "source",
+                "string",
+                "`PARTITION:OFFSET` of a record to resend; it supplies what is not given. A dead letter's record goes to its original topic.",
+            ),
+            ("trust", "array", "The writer of that dead letter, if it may not write the original topic."),
             EXECUTE,
         ],
         gives: of::<Effect>,

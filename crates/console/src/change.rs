@@ -178,6 +178,9 @@ pub struct Effect {
     /// With status 409: why a plan was not executed. The other fields are a new preview.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Of a produced record that is not known to be stored: the title of the page that says so.
+    #[serde(skip)]
+    pub title: Option<&'static str>,
     /// Whether the API needs no `confirm` despite the warnings: they are only that tiering is turned off, or that a subject has no schema.
     #[serde(skip)]
     pub is_api_exempt: bool,
@@ -269,9 +272,9 @@ impl Change {
                 fields.number("partition").map(|partition| Change::Purge { topic: text(topic), partition, before })
             }
             ["topics", topic, "delete"] => Ok(Change::DeleteTopic { topic: text(topic) }),
-            ["topics", topic, "send"] => {
-                NewRecord::parse(fields, source).map(|record| Change::Produce { topic: text(topic), record })
-            }
+            ["topics", topic, "send"] => source
+                .target(topic, fields)
+                .and_then(|topic| NewRecord::parse(fields, source).map(|record| Change::Produce { topic, record })),
             ["groups", group, "offsets"] => reset(text(group), fields),
             ["groups", group, "delete"] => Ok(Change::DeleteGroup { group: text(group) }),
             ["schemas"] => match fields.text("subject") {

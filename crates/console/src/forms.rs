@@ -153,6 +153,14 @@ fn produce(fields: &Fields) -> Html {
             input type="hidden" name="source" value=(source);
             p { "A copy of the record at partition:offset " code { (foreign(source)) } ". Fields that you do not edit keep their exact bytes." }
         }
+        @if let Some(topic) = fields.text("letter_topic") {
+            input type="hidden" name="letter_topic" value=(topic);
+            p { "It is a dead letter, so the record goes to its original topic, " code { (foreign(topic)) } "." }
+        }
+        @if let Some(writer) = fields.text("letter_writer") {
+            input type="hidden" name="letter_writer" value=(writer);
+            label { input type="checkbox" name="trust" value=(writer) checked[typed(fields, "trust") == writer]; " Trust its writer " (foreign(writer)) ", who may not write that topic" }
+        }
         label for="key" { "Key" }
         input #key name="key" value=(fields.whole("key").unwrap_or_default()) spellcheck="false" placeholder="null";
         (format("key_format", "Key format"))

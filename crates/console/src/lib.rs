@@ -91,7 +91,7 @@ pub use model::{
     Member, OpenTransaction, Overview, Partition, Position, Problem, Quorum, QuorumMember, Reader, Rebalance, Setting,
     StreamsTasks, TieredLog, Topic, TopicRow, Transaction,
 };
-pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
+pub use new_record::{Content, LetterTarget, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};
 pub use prefix::parse_path_prefix;
 pub use reassignments::{BrokerLoad, BrokerLoadChange, DrainedBroker, Reassignments, ReplicaMove};

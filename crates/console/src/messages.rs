@@ -123,7 +123,6 @@ fn page(
 ) -> Page {
     let topic = &found.topic;
     let title = format!("{topic} messages");
-    let may_produce = actions.may(Action::Produce(topic));
     let with_uncommitted = address.with(&[("uncommitted", "true"), ("cursor", ""), ("after", ""), ("part", "")]);
     let to_end = address.with(&[("scan_to_end", "true"), ("cursor", ""), ("after", ""), ("part", "")]);
     let results = html! {
@@ -133,7 +132,7 @@ fn page(
             @for note in &found.notes { p.warning role="status" { (inert(note)) } }
             @if found.stopped_at_time { p { a #scan-to-end href=(to_end) { "Search to the end of the log" } } }
         }
-        (table::table(address, query, found, may_produce))
+        (table::table(address, query, found, actions))
         (progress::progress(address, query, found))
     };
     // The script requests the results alone.

@@ -66,6 +66,17 @@ pub struct StoredRecord {
     pub headers: Vec<Header>,
     /// Whether its transaction was aborted, or is held by an open one.
     pub is_uncommitted: bool,
+    /// Set if it was taken out of a dead letter.
+    pub letter: Option<LetterTarget>,
+}
+
+/// Where the record of a dead letter belongs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LetterTarget {
+    /// The topic that the letter names.
+    pub topic: String,
+    /// The letter's writer, unless that may write the topic.
+    pub untrusted_writer: Option<String>,
 }
 
 /// A stored key or value.
@@ -112,6 +123,26 @@ impl StoredRecord {
         }
         fields.set_default("headers", self.headers.iter().map(header_line).collect::<Vec<_>>().join("\n"));
         fields.set_default("partition", self.partition.map(|index| index.to_string()).unwrap_or_default());
+
+        // Only for the text of the form: `target` goes by the record.
+        if let Some(LetterTarget { topic, untrusted_writer }) = &self.letter {
+            fields.set_default("letter_topic", topic.clone());
+            fields.set_default("letter_writer", untrusted_writer.clone().unwrap_or_default());
+        }
+    }
+
+    /// The topic to produce to, for a record that is stored in `topic`. As in a replay, a dead letter's writer must not choose a topic
+    /// that only the user may write.
+    pub(super) fn target(&self, topic: &str, fields: &Fields) -> Result<String, String> {
+        match &self.letter {
+            None => Ok(topic.to_owned()),
+            Some(LetterTarget { topic, untrusted_writer: Some(writer) }) if !fields.lines("trust").contains(writer) => {
+                Err(format!(
+                    "The writer of this dead letter, {writer}, or you, may not write {topic}. To send it, trust that writer."
+                ))
+            }
+            Some(letter) => Ok(letter.topic.clone()),
+        }
     }
 }
 
@@ -225,7 +256,7 @@ mod tests {
                 key: stored(key, None),
                 value: stored(value, None),
                 headers: headers.clone(),
-                is_uncommitted: false,
+                ..StoredRecord::default()
             };
             let (key, value) = (Some(Content::Bytes(key.to_vec())), Some(Content::Bytes(value.to_vec())));
             let expected = NewRecord { partition: Some(2), key, value, message: None, headers: headers.clone() };
@@ -233,6 +264,17 @@ mod tests {
         }
         let tombstone = resent(&StoredRecord::default(), "");
         assert_eq!((tombstone.key, tombstone.value), (None, None));
+    }
+
+    #[test]
+    fn a_dead_letter_goes_to_its_topic_if_its_writer_is_trusted() {
+        let target = |untrusted_writer: Option<&str>, form: &str| {
+            let letter = LetterTarget { topic: "usage".into(), untrusted_writer: untrusted_writer.map(str::to_owned) };
+            StoredRecord { letter: Some(letter), ..StoredRecord::default() }.target("letters", &Fields::of_form(form))
+        };
+        assert_eq!(target(None, "letter_topic=bills"), Ok("usage".to_owned()));
+        assert_eq!(target(Some("User:ada"), "trust=User:ada"), Ok("usage".to_owned()));
+        assert!(target(Some("User:ada"), "trust=User:bob").is_err());
     }
 
     #[test]

@@ -28,12 +28,13 @@ pub(super) fn form_page(asked: &Asked, parts: &[&str]) -> Response {
     if asked.is_read_only() {
         return asked.told(StatusCode::FORBIDDEN, READ_ONLY);
     }
-    if !asked.may(action) {
-        return asked.told(StatusCode::FORBIDDEN, "Authorization denied: you lack the permission for this change.");
-    }
     let mut fields = Fields::of(&asked.address);
-    if let Err(why) = fill_from_source(asked, parts, &mut fields) {
-        return asked.told(status(&why), &why.why);
+    let source = match fill_from_source(asked, parts, &mut fields) {
+        Ok(source) => source,
+        Err(why) => return asked.told(status(&why), &why.why),
+    };
+    if !asked.may(source.letter.as_ref().map_or(action, |letter| Action::Produce(&letter.topic))) {
+        return asked.told(StatusCode::FORBIDDEN, "Authorization denied: you lack the permission for this change.");
     }
     forms::form(asked, parts, &fields, None).map_or_else(|| asked.missing("page"), |it| asked.page(StatusCode::OK, &it))
 }
@@ -64,6 +65,9 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
         }
         if source.is_uncommitted {
             effect.warnings.push("The original record is not committed, but every consumer gets this copy.".to_owned());
+        }
+        if source.letter.is_some() {
+            effect.says.push("The dead letter stays in its topic, and does not count as replayed.".to_owned());
         }
         Ok::<_, Refused>(effect)
     };
@@ -194,8 +198,12 @@ fn done(asked: &Asked, change: &Change, effect: &Effect) -> Response {
         Change::CreateTopic { topic, .. } => path(&["topics", topic]),
         Change::DeleteTopic { .. } => "/topics".to_owned(),
         Change::DeleteGroup { .. } => "/groups".to_owned(),
-        Change::Produce { topic, .. } if asked.may(Action::ReadRecords(topic)) => path(&["topics", topic, "messages"]),
-        Change::Produce { .. } => return result(asked, "Record produced", effect, &back("Back to the topic")),
+        Change::Produce { topic, .. } if effect.title.is_none() && asked.may(Action::ReadRecords(topic)) => {
+            path(&["topics", topic, "messages"])
+        }
+        Change::Produce { .. } => {
+            return result(asked, effect.title.unwrap_or("Record produced"), effect, &back("Back to the topic"));
+        }
         Change::RegisterSchema { subject, .. } => path(&["schemas", subject]),
         Change::ResetOffsets { group, .. } => {
             return result(asked, "Offsets reset", effect, &undo(asked, group, effect));

@@ -15,7 +15,7 @@ use crate::record::put;
 /// The prefix of the headers that the broker adds.
 pub(super) const PREFIX: &str = "dead_letter.";
 /// The prefix of the headers that a share group adds.
-const SHARE_PREFIX: &str = "__dlq.errors.";
+pub(super) const SHARE_PREFIX: &str = "__dlq.errors.";
 /// It makes a record a dead letter.
 const TOPIC: &str = "dead_letter.topic";
 /// How often the record was replayed. The broker copies it into the next dead letter, like every header of a record.

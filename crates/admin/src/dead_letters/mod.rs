@@ -6,6 +6,7 @@ mod forecast;
 mod generations;
 mod letter;
 mod offset_set;
+mod original;
 mod pending;
 mod plan;
 mod progress;
@@ -22,6 +23,7 @@ mod writers;
 
 pub use count::{Counts, LetterCount, letters};
 pub use letter::Letter;
+pub use original::{Original, original_at};
 pub use pending::{Pending, PendingCounter};
 pub use plan::{Destination, Plan};
 pub use progress::REPLAY_GROUP;

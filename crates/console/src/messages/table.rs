@@ -8,6 +8,7 @@ use stream_schema::parse_json;
 
 use super::highlight::{highlight, is_json};
 use super::query::{COLUMNS_MAX, SINGLE_PAGE_BYTES_MAX};
+use crate::actions::{Action, Actions};
 use crate::address::{Address, path};
 use crate::parts::figure::{many, size};
 use crate::parts::text::{foreign, inert};
@@ -21,7 +22,7 @@ const KEY_CHARS_MAX: usize = 40;
 const SUGGESTIONS_MAX: usize = 12;
 const SAMPLES_MAX: usize = 5;
 
-pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, may_produce: bool) -> Html {
+pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, actions: Actions<'_>) -> Html {
     let (sort, arrow, reverse) = match query.order {
         Order::NewestFirst => ("descending", " ↓", "oldest"),
         Order::OldestFirst => ("ascending", " ↑", ""),
@@ -40,7 +41,7 @@ pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, m
                     th scope="col" { "Value" }
                     th scope="col" { span.offscreen { "Actions" } }
                 } }
-                tbody.records { @for record in &found.records { (row(address, &found.topic, query, record, may_produce)) } }
+                tbody.records { @for record in &found.records { (row(address, &found.topic, query, record, actions)) } }
             }
         }
     }
@@ -109,7 +110,7 @@ fn remove_column(address: &Address, query: &MessageQuery, column: &str) -> Html 
     html! { a.remove href=(address.with(&[("columns", &others.join(","))])) aria-label="Remove this column" { "×" } }
 }
 
-fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, may_produce: bool) -> Html {
+fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, actions: Actions<'_>) -> Html {
     let Message { partition, offset, key, value, .. } = record;
     let view = address.text("as").filter(|view| super::VIEWS.iter().any(|(known, _)| known == view));
     let view = view.map(|view| format!("&as={view}")).unwrap_or_default();
@@ -119,6 +120,7 @@ fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, m
         path(&["topics", topic, "messages"])
     );
     let resend = format!("{}?source={partition}:{offset}", path(&["topics", topic, "send"]));
+    let may_produce = actions.may(Action::Produce(original_topic(record).unwrap_or(topic)));
     let is_expanded = query.is_one() || address.text("as") == Some("json");
     html! {
         tr.record {
@@ -142,6 +144,13 @@ fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, m
             }
         }
     }
+}
+
+/// Where a dead letter is resent to.
+fn original_topic(record: &Message) -> Option<&str> {
+    let (_, value) =
+        record.headers.iter().rfind(|(name, _)| name == "dead_letter.topic" || name == "__dlq.errors.topic")?;
+    value.as_ref()?.text.as_deref()
 }
 
 fn labels(record: &Message) -> Html {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use stream_admin::dead_letters::{Original, original_at};
 use stream_client::{
     Client, ClientError, Delivery, OffsetSpec, Producer, ProducerOptions, ProducerRecord, ReadBatch, Topic,
     Uncommitted, partition_for_key,
 };
-use stream_codec::batch::{RecordHeader, RecordView};
-use stream_console::{Content, Effect, NewRecord, Refused, StoredPayload, StoredRecord};
+use stream_codec::batch::{RecordHeader, RecordView, marks_dead_letter};
+use stream_console::{Content, Effect, LetterTarget, NewRecord, Refused, StoredPayload, StoredRecord};
 use stream_metadata::config_def::dedup::DedupSettings;
 use stream_schema::{Named, SchemaType, indented, unframe};
 use stream_security::acl::{Operation, ResourceType};
@@ -16,7 +17,7 @@ use stream_types::limits;
 use tokio::sync::mpsc;
 
 use super::encode::{Serialized, Serializer};
-use super::{Pages, admit, authorize, no_topic, refusal, run, try_run};
+use super::{Pages, admit, authorize, no_topic, refusal, run, run_admin, try_run};
 use crate::console::decoder::{Decoder, Part};
 use crate::features::registry::Freshness;
 use crate::storage::partitions::TopicSettings;
@@ -66,25 +67,29 @@ pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool
         values.validate(validation, &record)?;
     }
     let deduplicates = DedupSettings::of(&image, &broker.static_config, name).is_some();
-    let first = match executes {
+    let (first, title) = match executes {
         true if deduplicates => dedup_outcome(pages, name, index, deliver(pages, name, index, record)?),
-        true => format!("Produced to {name}-{index} at offset {}.", deliver(pages, name, index, record)?),
-        false if deduplicates => format!("One record for partition {name}-{index}. {REPEATS_NOTE}"),
-        false => format!("One record for partition {name}-{index}."),
+        true => (format!("Produced to {name}-{index} at offset {}.", deliver(pages, name, index, record)?), None),
+        false if deduplicates => (format!("One record for partition {name}-{index}. {REPEATS_NOTE}"), None),
+        false => (format!("One record for partition {name}-{index}."), None),
     };
     let says = [first].into_iter().chain(details).chain([format!("Headers: {}", headers.len())]).collect();
-    Ok(Effect { says, warnings, ..Effect::default() })
+    Ok(Effect { says, warnings, title, ..Effect::default() })
 }
 
-/// A repeat is acknowledged like any record. Only reading its offset tells them apart.
-fn dedup_outcome(pages: &Pages, name: &str, index: i32, offset: i64) -> String {
+/// A repeat is acknowledged like any record. Only reading its offset tells them apart. Returns a line, and the [`Effect::title`].
+fn dedup_outcome(pages: &Pages, name: &str, index: i32, offset: i64) -> (String, Option<&'static str>) {
     let may_read = pages.broker.would_let(&pages.session, Operation::Read, ResourceType::Topic, name);
     match may_read.then(|| run(record_at(&pages.client(), name, index, offset))) {
-        Some(Ok(Some(_))) => format!("Produced to {name}-{index} at offset {offset}."),
+        Some(Ok(Some(_))) => (format!("Produced to {name}-{index} at offset {offset}."), None),
         Some(Ok(None)) => {
-            format!("Dropped as a repeat: {name}-{index} has no record at offset {offset}. {REPEATS_NOTE}")
+            let line = format!("Dropped as a repeat: {name}-{index} has no record at offset {offset}. {REPEATS_NOTE}");
+            (line, Some("Record not stored"))
         }
-        _ => format!("Acknowledged by {name}-{index} at offset {offset}. {REPEATS_NOTE}"),
+        _ => {
+            let line = format!("Acknowledged by {name}-{index} at offset {offset}. {REPEATS_NOTE}");
+            (line, Some("Record sent, but perhaps not stored"))
+        }
     }
 }
 
@@ -190,7 +195,7 @@ fn deliver(pages: &Pages, topic: &str, partition: i32, record: ProducerRecord) -
     }
 }
 
-/// The record at an offset, with its key and value decoded where they name a schema.
+/// The record at an offset, with its key and value decoded where they name a schema. Of a dead letter, the record inside it.
 pub(in crate::console) fn stored_record(
     pages: &Pages,
     name: &str,
@@ -205,8 +210,22 @@ pub(in crate::console) fn stored_record(
     let record = if is_written { run(record_at(&client, name, partition, offset))? } else { None };
     let (record, transaction) =
         record.ok_or_else(|| format!("Partition {name}-{partition} has no record at offset {offset}."))?;
+
+    let may_be_letter = record.headers.iter().any(|header| marks_dead_letter(&header.key));
+    let original =
+        if may_be_letter { run_admin(Box::pin(original_at(&client, name, partition, offset)))? } else { None };
+    let (topic, record, letter) = match original {
+        Some(Original { topic, record, untrusted_writer }) => {
+            (run(client.topic(&topic))?, record, Some(LetterTarget { topic, untrusted_writer }))
+        }
+        None => {
+            let RecordView { key, value, headers, .. } = record;
+            (topic, ProducerRecord { partition: Some(partition), key, value, headers, timestamp: None }, None)
+        }
+    };
+
     try_run(pages.broker.schemas.catch_up(false))?;
-    let mut decoder = Decoder::new(&pages.broker.schemas, &pages.broker.image(), name);
+    let mut decoder = Decoder::new(&pages.broker.schemas, &pages.broker.image(), &topic.name);
     let mut payload = |part: Part, bytes: &Bytes, is_indented: bool| {
         let json = decoder.editable(part, bytes, &record.headers).map(|json| {
             let lines = indented(json.as_bytes(), INDENTED_BYTES_MAX).filter(|_| is_indented);
@@ -214,14 +233,15 @@ pub(in crate::console) fn stored_record(
         });
         StoredPayload { bytes: bytes.to_vec(), json }
     };
-    let is_default = record.key.as_deref().is_some_and(|key| default_partition(&topic, Some(key)) == partition);
+    let of_key = record.key.as_deref().map(|key| default_partition(&topic, Some(key)));
     let header = |header: &RecordHeader| (header.key.to_vec(), header.value.as_deref().map(<[u8]>::to_vec));
     Ok(StoredRecord {
-        partition: (!is_default).then_some(partition),
+        partition: record.partition.filter(|index| of_key != Some(*index) && topic.partition(*index).is_some()),
         key: record.key.as_ref().map(|key| payload(Part::Key, key, false)),
         value: record.value.as_ref().map(|value| payload(Part::Value, value, true)),
         headers: record.headers.iter().map(header).collect(),
         is_uncommitted: transaction.is_some(),
+        letter,
     })
 }
 
