@@ -44,8 +44,11 @@ impl Retries {
         let backoffs = std::iter::successors(Some(first_ms), |ms| Some(ms.saturating_mul(2).min(max_ms)));
         let total_backoff_ms = backoffs.take(deliveries.saturating_sub(1).into()).fold(0, u64::saturating_add);
 
-        // A broker without this key drops the task.
-        let is_kept = text(DROP_KEY).is_some_and(|drops| drops.eq_ignore_ascii_case("false"))
+        // A planned limit changes the key's default, and a broker without the key drops the task.
+        let is_chosen = planned.contains_key(DROP_KEY)
+            || entries.iter().any(|entry| entry.name == DROP_KEY && !entry.source.is_default());
+        let is_kept = (is_chosen || !planned.contains_key(LIMIT_KEY))
+            && text(DROP_KEY).is_some_and(|drops| drops.eq_ignore_ascii_case("false"))
             && text(DEAD_LETTER_TOPIC_KEY).is_none_or(str::is_empty);
         Some(Retries { deliveries, total_backoff_ms, later_backoff_ms: is_kept.then_some(max_ms) })
     }

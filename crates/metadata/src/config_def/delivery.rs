@@ -23,9 +23,6 @@ const DROP_AT_LIMIT: &str = "hanzo.share.drop.at.limit";
 const ISOLATION_LEVEL: &str = "share.isolation.level";
 
 const KAFKA_DEFAULTS_KEY: &str = "hanzo.share.kafka.defaults";
-/// The values with which a share group behaves as in Kafka, where ours differ.
-const KAFKA_DEFAULTS: [(&str, &str); 3] =
-    [(ISOLATION_LEVEL, "read_uncommitted"), (BACKOFF, "0"), (DROP_AT_LIMIT, "true")];
 
 /// `share.auto.offset.reset`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,7 +69,8 @@ impl DeliveryConfig {
     pub fn of(image: &MetadataImage, config: &StaticConfig, group_id: &str) -> DeliveryConfig {
         let own = image.configs().get(&ConfigResource::group(group_id));
         let stored = |key: &str| own.and_then(|own| own.get(key)).map(|value| value.trim());
-        let text = |key| stored(key).or_else(|| group_default(config, group_key(key)?)).unwrap_or_default();
+        let default = |key: &str| group_default(image, config, group_id, group_key(key)?);
+        let text = |key| stored(key).or_else(|| default(key)).unwrap_or_default();
         let millis = |key| Duration::from_millis(text(key).parse().unwrap_or(0));
         let bounded = |name| match stored(&format!("share.{name}")).and_then(whole_number) {
             Some(value) => {
@@ -118,10 +116,24 @@ impl OffsetReset {
 }
 
 /// The default of a group's key on this broker.
-pub(super) fn group_default(config: &StaticConfig, key: &ConfigKey) -> Option<&'static str> {
+pub(super) fn group_default(
+    image: &MetadataImage,
+    config: &StaticConfig,
+    group_id: &str,
+    key: &ConfigKey,
+) -> Option<&'static str> {
     let is_like_kafka = config.get(KAFKA_DEFAULTS_KEY).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    match KAFKA_DEFAULTS.into_iter().find(|(name, _)| *name == key.name) {
-        Some((_, value)) if is_like_kafka => Some(value),
+    // A limit that somebody has set keeps Kafka's meaning: no record is delivered more often.
+    let has_limit = || {
+        let own = image.configs().get(&ConfigResource::group(group_id));
+        own.is_some_and(|own| own.contains_key("share.delivery.count.limit"))
+            || config.configured_number(image, "group.share.delivery.count.limit").is_some()
+    };
+
+    match key.name {
+        ISOLATION_LEVEL if is_like_kafka => Some("read_uncommitted"),
+        BACKOFF if is_like_kafka => Some("0"),
+        DROP_AT_LIMIT if is_like_kafka || has_limit() => Some("true"),
         _ => key.default,
     }
 }

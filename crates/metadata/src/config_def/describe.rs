@@ -185,7 +185,7 @@ pub fn describe_group(image: &MetadataImage, config: &StaticConfig, group: &str)
         let found: Vec<Found<'_>> = layers(image, config, key.name, key.synonyms).collect();
         let inherited = found.first().map(|found| found.value.to_owned());
         synonyms.extend(found_synonyms(key, found));
-        let default = group_default(config, key);
+        let default = group_default(image, config, group, key);
         if let (true, Some(default)) = (key.synonyms.is_empty(), default) {
             synonyms.push(synonym(key, key.name, default, ConfigSource::Default));
         }

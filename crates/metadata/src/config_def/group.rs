@@ -33,7 +33,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         "How many records one fetch of the share group locks at most, whatever its client requests; 0 is no limit.",
     ),
     boolean("hanzo.share.drop.at.limit", "false").honoured().doc(
-        "Whether a share group without a dead-letter topic drops a record at its delivery limit, as in Kafka, instead of retrying it.",
+        "Whether a share group without a dead-letter topic drops a record at its delivery limit, as in Kafka. The default is true if a limit is set.",
     ),
     int("hanzo.share.retry.backoff.max.ms", "300000")
         .from(0)
@@ -59,7 +59,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(2)
         .synonyms(&[same("group.share.delivery.count.limit")])
         .honoured()
-        .doc("How often a record is delivered before it becomes a dead letter, or is retried only at the longest backoff."),
+        .doc("How often a record is delivered before it becomes a dead letter. Without a dead-letter topic, only a limit that is set drops it."),
     int("share.heartbeat.interval.ms", "5000")
         .from(1)
         .synonyms(&[same("group.share.heartbeat.interval.ms")])

@@ -214,6 +214,25 @@ fn a_share_group_has_kafkas_defaults_only_on_request() {
 }
 
 #[test]
+fn a_delivery_limit_that_is_set_keeps_kafkas_meaning() {
+    let stored = image(&[
+        (ConfigResource::group("limited"), "share.delivery.count.limit", "5"),
+        (ConfigResource::group("keeps"), "hanzo.share.drop.at.limit", "false"),
+    ]);
+    let (plain, limited) = (config(&[]), config(&[("group.share.delivery.count.limit", "5")]));
+
+    for (broker, group, drops) in
+        [(&plain, "g", false), (&plain, "limited", true), (&limited, "g", true), (&limited, "keeps", false)]
+    {
+        assert_eq!(DeliveryConfig::of(&stored, broker, group).drops_at_limit, drops, "{group}");
+
+        let entries = describe_group(&stored, broker, group);
+        let entry = entries.iter().find(|entry| entry.name == "hanzo.share.drop.at.limit").expect("it is described");
+        assert_eq!(entry.value, Some(drops.to_string()), "{group}");
+    }
+}
+
+#[test]
 fn keys_of_the_server_are_told_apart() {
     assert_eq!(classify_key("num.partitions"), KeyClass::Honoured);
     assert_eq!(classify_key("num.io.threads"), KeyClass::NotNeeded);

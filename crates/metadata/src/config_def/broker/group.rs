@@ -118,7 +118,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     int("group.share.delivery.count.limit", "5")
         .range(2, 10)
         .honoured()
-        .doc("How often a record is delivered before it becomes a dead letter, or is retried only at the longest backoff."),
+        .doc("How often a record is delivered before it becomes a dead letter. Without a dead-letter topic, only a limit that is set drops it."),
     string("group.share.dlq.manager.class.name", "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager")
         .internal()
         .doc("The class that writes dead letters of share groups."),
