@@ -50,6 +50,26 @@ def test_an_http_worker_gets_only_committed_tasks_and_a_failed_one_after_a_backo
     assert f"{queue.topic}.dlq" not in deployment.command("topics", "list")
 
 
+def test_an_open_transaction_does_not_move_the_start_of_a_group(deployment, queue):
+    producer = Producer(deployment.client() | {"transactional.id": queue.topic})
+    producer.init_transactions(SECONDS)
+    producer.begin_transaction()
+    producer.produce(queue.topic, b"earlier")
+    assert producer.flush(SECONDS) == 0
+    queue.produce(1)
+
+    def starts() -> list[int]:
+        assert not worker.acquire(wait_ms=0)
+        return [start for start, _ in queue.offsets().values() if start >= 0]
+
+    worker = Worker(deployment, queue)
+    assert wait_for(starts, SECONDS, "the group has a start") == [2]
+
+    producer.commit_transaction(SECONDS)
+    queue.produce(1)
+    assert [task["offset"] for task in worker.acquire(10)] == [3]
+
+
 def test_a_task_at_its_limit_stays_and_is_reported_until_it_succeeds(deployment, queue):
     queue.configure({"share.auto.offset.reset": "earliest", "hanzo.share.retry.backoff.ms": "0"})
     queue.subscribe()

@@ -52,6 +52,9 @@ pub struct DeliveryConfig {
     pub is_read_committed: bool,
     /// `share.auto.offset.reset`
     pub offset_reset: OffsetReset,
+    /// Whether `latest` includes the records of open transactions. Only if the group itself sets `read_committed`, so that the
+    /// default level does not move its start.
+    pub starts_at_last_stable: bool,
     /// `hanzo.share.retry.backoff.ms`
     pub backoff: Duration,
     /// `hanzo.share.retry.backoff.max.ms`, and at least `backoff`.
@@ -88,6 +91,7 @@ impl DeliveryConfig {
             allows_renewal: text("share.renew.acknowledge.enable").eq_ignore_ascii_case("true"),
             is_read_committed: text(ISOLATION_LEVEL) == "read_committed",
             offset_reset: OffsetReset::parse(text("share.auto.offset.reset")),
+            starts_at_last_stable: stored(ISOLATION_LEVEL) == Some("read_committed"),
             backoff: millis(BACKOFF),
             backoff_max: millis(BACKOFF_MAX).max(millis(BACKOFF)),
             drops_at_limit: text(DROP_AT_LIMIT).eq_ignore_ascii_case("true"),

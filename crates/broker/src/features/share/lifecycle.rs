@@ -100,7 +100,7 @@ impl Queues {
         if !queue.partition.is_settled() {
             return Err(ErrorCode::OffsetNotAvailable);
         }
-        let end = readable_end(log, config.is_read_committed);
+        let end = readable_end(log, config.starts_at_last_stable);
         match config.offset_reset {
             OffsetReset::Earliest => Ok(log.log_start()),
             OffsetReset::Latest => Ok(end),
