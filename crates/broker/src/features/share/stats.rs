@@ -181,12 +181,15 @@ fn exhausted(queue: &Queue) -> Option<Exhausted> {
     queue.update(|machine, _| machine.exhausted())?
 }
 
-/// The records in their backoff and the lock limit, if they are what keeps new records from being delivered.
+/// The records that wait for a retry and the lock limit, if they are what keeps new records from being delivered.
 fn backoff_limit(queue: &Queue) -> Option<(u64, u64)> {
     let log_end = readable_end(queue.partition.reader()?, queue.config().is_read_committed);
     let (counts, limit, end) =
         queue.update(|machine, _| (machine.counts(), machine.config.locks_max, machine.end()))?;
-    (counts.total() >= limit && counts.waiting * 2 > limit && end < log_end).then_some((counts.waiting, limit))
+
+    // Records beyond their limit are delivered one at a time, so with slow workers most of them are past their backoff.
+    let waiting = counts.waiting.max(exhausted(queue).map_or(0, |exhausted| exhausted.count));
+    (counts.total() >= limit && waiting * 2 > limit && end < log_end).then_some((waiting, limit))
 }
 
 /// `cluster status` has its own rule for long transactions.
