@@ -28,6 +28,7 @@ const KEYS: &[&str] = &[
     "message.max.bytes",
     "min.insync.replicas",
     "num.partitions",
+    "offsets.retention.minutes",
     "remote.log.storage.system.enable",
     "sasl.enabled.mechanisms",
     "ssl.principal.mapping.rules",
@@ -47,9 +48,9 @@ pub(super) fn values(broker: &Broker, image: &MetadataImage) -> Vec<Verdict> {
         values.push(Verdict::setting(key, &url.map(ToString::to_string).unwrap_or_default()));
     }
 
-    // Leaving it out differs from setting it to Kafka's default.
-    let minutes = config.offsets.retention.map(|retention| (retention.as_secs() / 60).to_string());
-    values.push(Verdict::setting("offsets.retention.minutes", &minutes.unwrap_or_default()));
+    // Leaving it out differs from setting it to Kafka's default. Older brokers report only the number, which has to match ours.
+    let is_set = config.offsets.retention.is_some();
+    values.push(Verdict::setting("whether offsets.retention.minutes is set", &is_set.to_string()));
 
     // Lists may differ in their members, and a node may name itself otherwise. A wrong address shows only when that
     // voter must lead.
