@@ -369,7 +369,8 @@ def test_a_new_group_reads_what_is_left_after_the_oldest_segment_was_removed(nod
     assert consumed.split() == [value.decode() for value in VALUES[10:30]]
     if by == "the broker":
         assert "offsets 0 to 9" in findings(node, "problems")["records-lost"]
-        assert "offsets 0 to 9, before the log start" in node.command("cluster", "accept-loss", "events-0")
+        assert "confirm with --yes" in node.refusal("cluster", "accept-loss", "events-0")
+        assert "offsets 0 to 9, before the log start" in node.command("cluster", "accept-loss", "events-0", "--yes")
     assert findings(node, "problems") == {}
 
 

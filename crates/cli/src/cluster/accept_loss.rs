@@ -50,7 +50,8 @@ pub(crate) async fn run(arguments: AcceptLossArguments) -> Result<(), CliError> 
         confirm_destruction(&cluster, async || {
             let report = ask_replicas(&client, &AcceptLoss { dry_run: true, ..request.clone() }).await?;
             let lines: Vec<String> = describe(&report).lines().map(str::to_owned).collect();
-            let question = (!report.holes.is_empty()).then(|| format!("give up these records of {name}"));
+            let is_loss = !report.holes.is_empty() || !report.beginnings.is_empty();
+            let question = is_loss.then(|| format!("give up these records of {name}"));
             Ok(Preview { impact: Impact::of(lines.clone()), lines, question })
         })
         .await?;
