@@ -250,5 +250,5 @@ def test_a_segment_of_only_repeats_ages_like_any_other(node):
         append(node, topic, 0, Batch([b""], keys=[b"a"], timestamp_ms=10**12))
         wait_for((broker.data / f"{topic}-0/{end:020}.log").exists, SECONDS, "the segment is closed")
     for retention_ms, start in [(3_600_000, 1), (1_000, 2)]:
-        node.command("topics", "alter", topic, f"--config=retention.ms={retention_ms}", f"--config={WINDOW}=1000")
+        node.command("topics", "alter", topic, f"--config=retention.ms={retention_ms}", f"--config={WINDOW}=1000", "--yes")
         wait_for(lambda start=start: first_local_offset(broker, topic) == start, SECONDS, f"the log starts at {start}")

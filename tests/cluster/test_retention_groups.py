@@ -137,7 +137,7 @@ def test_retention_deletes_only_what_every_group_has_committed(deployment):
     assert "keeps waiting for group billing" in str(preview(deployment, "/groups/billing/delete")["warnings"])
     assert "keeps waiting for group billing" in deployment.run("groups", "delete", "billing").stderr
     topic.assert_held("billing", 10, "no committed offset")
-    deployment.command("topics", "alter", "usage", "--config", f"{GROUPS}=metrics")
+    deployment.command("topics", "alter", "usage", "--config", f"{GROUPS}=metrics", "--yes")
     topic.wait_for_local_start(30)
     topic.wait_for_metric(DELETED, 0)
     deployment.command("topics", "delete", "usage", "--yes")
@@ -277,7 +277,7 @@ def test_the_remote_tier_is_held_and_the_local_one_is_not(tmp_path):
         topic.commit("billing", 15)
         topic.assert_held("billing", 15)
         topic.wait_for_local_start(40)
-        node.command("topics", "alter", "tiered", "--config", f"{MAX_BYTES}={2 * topic.segment_bytes}")
+        node.command("topics", "alter", "tiered", "--config", f"{MAX_BYTES}={2 * topic.segment_bytes}", "--yes")
         topic.wait_for_start(20)
         topic.wait_for_metric(DELETED, 5)
 

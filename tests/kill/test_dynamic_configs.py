@@ -19,7 +19,7 @@ class Configs:
         self._options = ["--bootstrap-server", bootstrap, "--output", "json"]
 
     def alter(self, *arguments: str, **options) -> None:
-        run([release_binary(), "configs", "alter", *self._options, *arguments], **options)
+        run([release_binary(), "configs", "alter", "--yes", *self._options, *arguments], **options)
 
     def of(self, *resource: str) -> dict[str, tuple[str, str]]:
         """Every key with its value and its source."""

@@ -110,7 +110,7 @@ def record_hole(directory: Path, release: Path) -> None:
         node.start()
         for topic in topics:
             wait_for_hole(node, topic)
-        node.command("cluster", "accept-loss", "accepted-0")
+        node.command("cluster", "accept-loss", "accepted-0", "--yes")
         node.stop()
         assert (data / "orders-0" / "hanzo-holes").exists()
         set_aside = sorted(path.name for path in (data / "hanzo-set-aside").iterdir())

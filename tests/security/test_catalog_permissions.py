@@ -43,7 +43,8 @@ def test_the_documented_permissions_apply_the_standards_catalog(own_production, 
         cluster.command("acls", "remove", "--principal", "User:alice", "--deny", "--yes")
 
     done = cluster.run("apply", CATALOG, "--yes", user="alice")
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0, done
+    assert re.fullmatch(r"plan for cluster .*\n", done.stderr), done.stderr
     assert plan() == []
 
     cluster.allow("bob", "--operation", "Create", "--topic", "*")

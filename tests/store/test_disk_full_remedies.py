@@ -69,7 +69,8 @@ def test_each_remedy_frees_a_full_disk(disk, directory, tmp_path):
         for topic, remedy in zip(topics, remedies, strict=True):
             assert topic in remedy
             fill()
-            node.command(*remedy)
+            # At a terminal, the limit prompts.
+            node.command(*remedy, *(["--yes"] if topic == "page_views" else []))
             wait_for_code(0, f"{remedy} frees space")
         assert read_committed(node.client(), Partition("llm_usage", 0)) == [VALUE] * 16
 

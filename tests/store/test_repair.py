@@ -56,7 +56,7 @@ def test_a_beginning_is_not_given_up_while_the_store_does_not_answer(start_node,
     away = (tmp_path / "store").rename(tmp_path / "not-mounted")
     node.start()
     wait_for(lambda: "the object store has not answered" in problems(node).get("damaged-log", ""), SECONDS, lambda: str(problems(node)))
-    refused = node.run("cluster", "accept-loss", "orders-0")
+    refused = node.run("cluster", "accept-loss", "orders-0", "--yes")
     assert refused.returncode == 1 and "--force" in refused.stderr
     with node.connect() as connection:
         assert offset_for(connection, "orders", EARLIEST).offset == 0
