@@ -15,6 +15,8 @@ SETTINGS = {
     "sasl.enabled.mechanisms": "SCRAM-SHA-256",
     "listener.name.scram.scram-sha-256.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
     "transaction.state.log.num.partitions": "8",
+    # Its share groups begin with a join, and expect a released record back at once.
+    "hanzo.share.kafka.defaults": "true",
 }
 SHARE_GROUPS = {
     "TestConsumeRegexShareSkipsInternal", "TestShareGroup", "TestShareGroupAckOnClose", "TestShareGroupETL", "TestShareGroupOffsetsAdmin",
