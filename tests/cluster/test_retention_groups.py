@@ -137,6 +137,8 @@ def test_retention_deletes_only_what_every_group_has_committed(deployment):
     assert "keeps waiting for group billing" in str(preview(deployment, "/groups/billing/delete")["warnings"])
     assert "keeps waiting for group billing" in deployment.run("groups", "delete", "billing").stderr
     topic.assert_held("billing", 10, "no committed offset")
+    for setting in (f"{GROUPS}=metrics", f"{MAX_BYTES}=1"):
+        assert "confirm with --yes" in deployment.refusal("topics", "alter", "usage", "--config", setting)
     deployment.command("topics", "alter", "usage", "--config", f"{GROUPS}=metrics", "--yes")
     topic.wait_for_local_start(30)
     topic.wait_for_metric(DELETED, 0)

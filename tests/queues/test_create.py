@@ -203,7 +203,7 @@ def test_export_writes_queues_that_plan_finds_unchanged(deployment, make_queue, 
     create("shared", "first", f"{DEAD_LETTER_TOPIC}=plain.dlq")
     create("tuned", "tuners", f"{LOCK}=120000", f"{DEAD_LETTER_TOPIC}=")
     create("unheld", "careless")
-    deployment.command("configs", "alter", "--topic", "unheld", "--set", f"{HOLD}=")
+    deployment.command("configs", "alter", "--topic", "unheld", "--set", f"{HOLD}=", "--yes")
     bare = make_queue()
     exported = json.loads(deployment.command("export", "--output", "json"))
     assert [exported["queues"].get(topic) for topic in ("plain", "shared", "tuned", "unheld", bare.topic)] == [

@@ -76,13 +76,18 @@ async fn add_warnings(
         let name = &topic.name;
         let entries = client.describe_configs(&ConfigResource::topic(name), false).await?;
         let (before, after) = (Retention::after(&entries, level, &[]), Retention::after(&entries, level, changes));
+
+        // The estimate below counts only what a stricter retention deletes, not what a hold has kept so far.
         if let Some(warning) = release_warning_of(&entries, changes) {
             preview.warn(format!("topic '{name}': {warning}"));
+            deletes = true;
         }
         let hold = HoldChange::of(&entries, level, changes);
         if let Some(warning) = hold.limit_warning(client, name, &mut preview.impact).await {
             preview.warn_measured(&format!("topic '{name}': {warning}"));
+            deletes = true;
         }
+
         let estimate = counter.under_hold(topic, before, after, &hold).await?;
         if estimate.loss.records > 0 {
             let cause = if after.compacts && !before.compacts {
