@@ -17,9 +17,7 @@ use crate::files::name;
 const BLOCK_ENTRIES: usize = 256;
 const BLOCK_BYTES: usize = BLOCK_ENTRIES * ENTRY_BYTES;
 
-/// The polynomial of CRC-32C and the number 1, in the bit order of its checksums.
-const CRC_POLYNOMIAL: u32 = 0x82F6_3B78;
-const CRC_ONE: u32 = 0x8000_0000;
+static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 
 /// The summary of consecutive entries of one file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,8 +27,6 @@ pub(crate) struct Block {
     position: u64,
     bytes: usize,
     crc: u32,
-    /// What the block multiplies the checksum of the bytes before it by.
-    crc_factor: u32,
     first_marker: Offset,
     last_marker: Offset,
     /// The lowest first offset of its transactions.
@@ -75,14 +71,12 @@ impl Block {
     fn new(segment: Offset, index: usize, entries: &[IndexEntry]) -> Block {
         assert!(!entries.is_empty(), "a block has entries");
         let content = encode(entries);
-        let crc = crc32c(&content);
 
         Block {
             segment,
             position: (index * BLOCK_BYTES) as u64,
             bytes: content.len(),
-            crc,
-            crc_factor: crc32c_append(CRC_ONE, &content) ^ crc,
+            crc: crc32c(&content),
             first_marker: entries[0].transaction.last_offset,
             last_marker: entries[entries.len() - 1].transaction.last_offset,
             first_offset: entries.iter().map(|entry| entry.transaction.first_offset).fold(name::OFFSET_MAX, Ord::min),
@@ -110,13 +104,10 @@ impl Block {
 
     /// The checksum of the bytes that have `crc`, followed by this block.
     fn append_to(&self, crc: u32) -> u32 {
-        let mut product = 0;
-        let mut term = crc;
-        for bit in (0..u32::BITS).rev() {
-            product ^= term * ((self.crc_factor >> bit) & 1);
-            term = (term >> 1) ^ (CRC_POLYNOMIAL * (term & 1));
-        }
-        product ^ self.crc
+        // A CRC is linear, so zeros can stand in for the entries. `crc_fast::checksum_combine` builds matrices at each call,
+        // which is too slow for every block at every checkpoint.
+        let zeros = &ZEROS[..self.bytes];
+        crc32c_append(crc, zeros) ^ crc32c(zeros) ^ self.crc
     }
 }
 
