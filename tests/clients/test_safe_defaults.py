@@ -16,6 +16,7 @@ from lib.tiered import first_local_offset
 
 SECONDS = 60
 OUT_OF_ORDER_SEQUENCE_NUMBER = 45
+INVALID_RECORD = 87
 BROKER_SETTINGS = {"log.retention.check.interval.ms": "100", "log.cleaner.backoff.ms": "100", "group.initial.rebalance.delay.ms": "0"}
 
 
@@ -65,6 +66,23 @@ def test_other_records_with_a_used_sequence_are_refused(node, topic_name, other)
     assert (retry.error_code, retry.base_offset) == (0, 0)
     wait_for(lambda: send(other, 2).error_code == OUT_OF_ORDER_SEQUENCE_NUMBER, SECONDS, "the other record is refused")
     wait_for(lambda: any(advice in line for line in node.brokers[1].log_lines()), SECONDS, "the log says why")
+
+
+def test_a_stored_batch_is_acknowledged_again_after_validation_is_turned_on(node):
+    topic = node.create_topic("stricter")
+    node.rest().register(f"{topic}-value", {"type": "integer"})
+
+    def send(**producer):
+        with node.connect() as connection:
+            return produce(connection, topic, Batch([b"invalid"], **producer).encode())
+
+    producer = {"producer_id": 8, "producer_epoch": 0, "base_sequence": 0}
+    wait_for(lambda: send(**producer).error_code == 0, SECONDS, "the original is stored")
+    node.command("topics", "alter", topic, "--config", "hanzo.validation=reject", "--yes")
+    wait_for(lambda: send().error_code == INVALID_RECORD, SECONDS, "the topic validates")
+
+    retry = send(**producer)
+    assert (retry.error_code, retry.base_offset) == (0, 0)
 
 
 @pytest.mark.parametrize("client", [client for client in CHOSEN if client.name in ("kafka-go", "kafkajs")], ids=lambda client: client.name)

@@ -236,6 +236,9 @@ pub enum AppendError {
          producers instead of creating one for each record"
     )]
     TooManyProducers,
+    /// The batch was a retry when it was validated, and is none now.
+    #[error("the batch that this one repeats is no longer known; retry")]
+    OriginalGone,
     /// The batch does not follow the producer's last one (KIP-98).
     #[error("producer {producer_id} epoch {producer_epoch}: sequence {found}, expected {expected}")]
     OutOfOrderSequence {

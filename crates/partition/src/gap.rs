@@ -143,6 +143,7 @@ impl Gaps {
                 | AppendError::Damaged { .. }
                 | AppendError::LostTail { .. }
                 | AppendError::SequencesUnknown { .. }
+                | AppendError::OriginalGone
                 | AppendError::TooManyProducers,
             ) => ErrorCode::KafkaStorageError,
             Refusal::NotOpen

@@ -271,7 +271,7 @@ impl Log {
         if origin == AppendOrigin::Client
             && let Verdict::Duplicate(first) = self.reader.check_producer(&header, guard)?
         {
-            self.reader.check_retry(&batch, &first, &group.batches)?;
+            self.reader.check_retry(&batch, &first, &group.batches, retry::APPEND_BYTES_MAX)?;
             return Ok(Appended {
                 first_offset: first.base_offset,
                 last_offset: first.last_offset(),
@@ -279,6 +279,10 @@ impl Log {
                 log_start: group.log_start,
                 is_duplicate: true,
             });
+        }
+        // A truncation or an eviction has come in between, and the batch has skipped validation.
+        if batch.is_retry {
+            return Err(AppendError::OriginalGone);
         }
 
         let CheckedBatch { mut header, body, buffer_bytes, transactional, .. } = match &mut self.dedup {

@@ -127,6 +127,8 @@ pub struct CheckedBatch {
     /// The records, from the check until they are validated against their schema.
     pub(crate) decompressed: Option<Bytes>,
     pub(crate) has_dead_letters: bool,
+    /// See [`CheckedBatch::into_retry`].
+    pub(crate) is_retry: bool,
 }
 
 /// What happens to a batch's records after its check.
@@ -274,6 +276,7 @@ impl CheckedBatch {
             ids: None,
             decompressed: None,
             has_dead_letters: false,
+            is_retry: false,
         }
     }
 

@@ -101,3 +101,29 @@ fn compacted_and_deleted_records_match() {
     log.advance_log_start(Offset(3)).expect("advances");
     assert!(resend(&mut log, ["a=1", "b=2", "c=4"]));
 }
+
+#[test]
+fn a_large_original_is_compared_outside_the_append() {
+    let large = format!("c={}", "3".repeat(5 << 20));
+    let (original, other) = (["a=1", "b=2", large.as_str()], ["a=1", "b=9", large.as_str()]);
+    let (_, mut log) = with_original(batch(original, 1000, Compression::Zstd));
+
+    let retry = batch(original, 2000, Compression::Zstd);
+    assert!(matches!(log.reader().is_retry(&retry), Ok(true)));
+    assert!(is_duplicate(&log.append_one(now(0), EPOCH, retry, AppendOrigin::Client)));
+
+    let refused = log.reader().is_retry(&batch(other, 2000, Compression::Zstd));
+    assert!(matches!(refused, Err(AppendError::NotARetry { .. })));
+    assert!(!resend(&mut log, ORIGINAL), "a small batch reaches the log without a comparison");
+}
+
+#[test]
+fn a_confirmed_retry_is_never_stored() {
+    let (_, mut log) = with_original(batch(ORIGINAL, 1000, Compression::None));
+    let retry = batch(ORIGINAL, 2000, Compression::None).into_retry();
+    assert!(is_duplicate(&log.append_one(now(0), EPOCH, retry.clone(), AppendOrigin::Client)));
+
+    log.truncate_to(Offset::ZERO, WallMillis(0)).expect("truncates");
+    let result = log.append_one(now(0), EPOCH, retry, AppendOrigin::Client);
+    assert!(matches!(result, Err(AppendError::OriginalGone)), "{result:?}");
+}

@@ -18,7 +18,6 @@ use stream_codec::batch::BatchBuilder;
 use stream_log::{BatchIds, CheckedBatch};
 use stream_metadata::ConfigResource;
 use stream_metadata::image::SCHEMAS_TOPIC;
-use stream_partition::Refusal;
 use stream_schema::Named;
 use stream_types::{ErrorCode, Monotonic, PartitionIndex, WallMillis};
 
@@ -133,6 +132,12 @@ impl Validation {
         freshness: Freshness,
         sender: &Sender,
     ) -> Verdict {
+        // What was stored before gets the same response, also if the schema has become stricter since.
+        let is_retry = partition.is_retry(&validated.batch);
+        if matches!(is_retry, Ok(true)) {
+            return Verdict::Append(validated.batch.into_retry(), Vec::new());
+        }
+
         let is_replaying = self.may_lack_schemas();
         if validated.replayed != self.schemas.replayed() {
             validated = self.check(partition, validated.rules, validated.batch);
@@ -146,6 +151,13 @@ impl Validation {
         let Validated { batch, rules, faults, replayed } = validated;
         // A dead letter would stay if the transaction aborts, and a commit would lack the record.
         let moves_away = rules.moves_away && !batch.header().attributes.is_transactional();
+
+        // The log would compare only the valid records, so the invalid ones of a false retry could vanish without a dead letter.
+        let would_append = faults.as_ref().is_ok_and(|faults| moves_away || faults.is_empty());
+        if would_append && let Err(refusal) = is_retry {
+            return Verdict::Refuse(partition.outcome_of(&refusal));
+        }
+
         let faults = match faults {
             Ok(faults) if faults.is_empty() => return Verdict::Append(batch, Vec::new()),
             // A replay can start over at any time.
@@ -155,40 +167,16 @@ impl Validation {
             }
             Ok(faults) => faults,
             Err(Unvalidated(message)) => {
-                let problem = InvalidRecord {
-                    at: self.context.clock.wall().0,
-                    partition: partition.id.partition.get(),
-                    path: String::new(),
-                    message: message.clone(),
-                    schema_id: None,
-                    sender: sender.clone(),
-                    is_moved: false,
-                };
-                let count = usize::try_from(batch.header().record_count).unwrap_or(0);
-                self.invalid_records.add((&partition.id.topic, partition.topic_id), count, std::iter::once(problem));
+                self.note_unvalidated(partition, sender, &batch, &message);
                 return Verdict::Refuse(AppendOutcome::refused(ErrorCode::InvalidRecord, message));
             }
         };
+
         let now = self.context.clock.wall();
-        // What was stored before is answered as then. Nothing else can be told yet: batches before this one may still be on their way.
-        // The log would compare only the valid records, so the invalid ones of a false retry could vanish without a dead letter.
-        let is_new = match partition.reader().map_or(Ok(false), |reader| reader.is_retry(&batch)) {
-            Ok(is_retry) => !is_retry,
-            Err(error) if moves_away => return Verdict::Refuse(partition.outcome_of(&Refusal::Log(error))),
-            Err(_) => true,
-        };
         let stamp = dead_letter_stamps::stamp(&self.context.image(), &LetterWriter::Broker);
-        let letters = || {
-            if is_new {
-                dead_letters::build(partition, &batch, &faults, sender, stamp.as_ref(), now)
-            } else {
-                Ok(Vec::new())
-            }
-        };
+        let letters = || dead_letters::build(partition, &batch, &faults, sender, stamp.as_ref(), now);
         let moves_away = moves_away && !self.is_rejected_by(&rules.dead_letter_topic, letters);
-        if is_new {
-            self.note(partition, sender, &faults, moves_away, now);
-        }
+        self.note(partition, sender, &faults, moves_away, now);
         if !moves_away {
             return Verdict::Refuse(refusal(&faults));
         }
@@ -229,6 +217,20 @@ impl Validation {
         let partition = self.context.partitions.get(topic.id, PartitionIndex(0));
         let end = partition.and_then(|partition| partition.reader().map(|reader| reader.high_watermark()));
         replayed.topic != Some(topic.id) || end.is_some_and(|end| replayed.end < end)
+    }
+
+    fn note_unvalidated(&self, partition: &Partition, sender: &Sender, batch: &CheckedBatch, message: &str) {
+        let problem = InvalidRecord {
+            at: self.context.clock.wall().0,
+            partition: partition.id.partition.get(),
+            path: String::new(),
+            message: message.to_owned(),
+            schema_id: None,
+            sender: sender.clone(),
+            is_moved: false,
+        };
+        let count = usize::try_from(batch.header().record_count).unwrap_or(0);
+        self.invalid_records.add((&partition.id.topic, partition.topic_id), count, std::iter::once(problem));
     }
 
     fn note(&self, partition: &Partition, sender: &Sender, faults: &[Fault], is_moved: bool, now: WallMillis) {

@@ -72,11 +72,21 @@ impl Submission {
 
             match (self.check_and_stamp(&partition, records, validation.is_some(), writer), validation) {
                 (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
-                (Ok(batch), None) => self.push(slot, Arc::clone(&partition), partition.with_ids(batch)),
+                (Ok(batch), None) => self.push_compared(slot, Arc::clone(&partition), partition.with_ids(batch)),
                 (Ok(batch), Some(rules)) => match self.broker.validation.check(&partition, rules, batch) {
-                    validated if validated.is_valid() => self.push(slot, partition, validated.batch),
+                    validated if validated.is_valid() => self.push_compared(slot, partition, validated.batch),
                     validated => self.invalid.push((slot, partition, validated)),
                 },
+            }
+        }
+    }
+
+    /// Accepts a valid batch, unless it only reuses the sequences of another. The log cannot compare batches of every size.
+    fn push_compared(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
+        match partition.is_retry(&batch) {
+            Ok(_) => self.push(slot, partition, batch),
+            Err(refusal) => {
+                self.fail_slot(slot, &partition.id.topic, partition.id.partition.get(), partition.outcome_of(&refusal))
             }
         }
     }

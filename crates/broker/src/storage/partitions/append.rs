@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use stream_log::{AppendError, Appended, SyncWork};
+use stream_log::{AppendError, Appended, CheckedBatch, SyncWork};
 use stream_partition::{Append, Appender, Outcome, Refusal, Writer};
 use stream_types::{ErrorCode, Monotonic};
 
@@ -116,6 +116,14 @@ impl Producing {
         };
 
         finish(&self.partition, self.closer.as_ref(), &self.reply, outcome);
+    }
+}
+
+/// Whether the log has this batch already; an error if it has other records with its sequences. Takes its time.
+pub(crate) fn is_retry(&self, batch: &CheckedBatch) -> Result<bool, Refusal> {
+    match self.reader() {
+        Some(reader) if batch.header().has_producer_id() => reader.is_retry(batch).map_err(Refusal::Log),
+        _ => Ok(false),
     }
 }
 

@@ -16,6 +16,7 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
         | AppendError::Damaged { .. }
         | AppendError::LostTail { .. }
         | AppendError::SequencesUnknown { .. }
+        | AppendError::OriginalGone
         | AppendError::TooManyProducers => ErrorCode::KafkaStorageError,
         AppendError::OutOfOrderSequence { .. } | AppendError::NotARetry { .. } => ErrorCode::OutOfOrderSequenceNumber,
         // librdkafka then aborts and takes a new epoch. OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal to it.
