@@ -1,6 +1,7 @@
 """Records and clients that Apache Kafka's defaults lose: old timestamps, reused sequences, empty batches, and IPv6 on 0.0.0.0."""
 
 import socket
+import subprocess
 import time
 
 import pytest
@@ -9,7 +10,7 @@ from confluent_kafka import Producer
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
 from lib.console_cluster import append
-from lib.drivers import CHOSEN, Member
+from lib.drivers import CHOSEN, DRIVERS, Member
 from lib.health import status
 from lib.produce import fetch, produce
 from lib.tiered import first_local_offset
@@ -66,6 +67,23 @@ def test_other_records_with_a_used_sequence_are_refused(node, topic_name, other)
     assert (retry.error_code, retry.base_offset) == (0, 0)
     wait_for(lambda: send(other, 2).error_code == OUT_OF_ORDER_SEQUENCE_NUMBER, SECONDS, "the other record is refused")
     wait_for(lambda: any(advice in line for line in node.brokers[1].log_lines()), SECONDS, "the log says why")
+
+
+@pytest.mark.parametrize("client", [client for client in CHOSEN if client.name == "kafkajs"], ids=lambda client: client.name)
+def test_the_record_after_a_partly_failed_send_is_not_lost(node, client):
+    node.expect_complaint("KafkaJS reuses sequences after a failed send")
+    topic = node.create_topic("partly-failed", 2, config={"hanzo.validation": "reject"})
+    node.rest().register(f"{topic}-value", {"type": "integer"})
+
+    def is_accepted() -> bool:
+        with node.connect() as connection:
+            return produce(connection, topic, Batch([b"0"]).encode()).error_code == 0
+
+    wait_for(is_accepted, SECONDS, "the schema is loaded")
+    command = [*client.command[:-1], DRIVERS / "node" / "reused_sequence.js", node.bootstrap, topic]
+    outcomes = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=SECONDS).stdout.splitlines()
+    assert outcomes == ["INVALID_RECORD", "OUT_OF_ORDER_SEQUENCE_NUMBER", "stored"]
+    assert node.command("consume", topic, "--exit-at-end").split() == ["0", "1", "2"]
 
 
 def test_a_stored_batch_is_acknowledged_again_after_validation_is_turned_on(node):
