@@ -2,6 +2,9 @@
 
 use crate::tiered::LocalRetention;
 
+/// A broker's [`LogConfig::closed_aborts_max`]: 32 KiB.
+pub const CLOSED_ABORTS_MAX: usize = 1024;
+
 /// A partition's settings; complete, without defaults: those are in the configuration table.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogConfig {
@@ -35,6 +38,8 @@ pub struct LogConfig {
     pub tail_cache_bytes_max: usize,
     /// `hanzo.disk.reserve.bytes`: setting records aside leaves this much free.
     pub disk_reserve_bytes: u64,
+    /// Closed segments keep their aborted transactions in memory while they have at most this many together.
+    pub closed_aborts_max: usize,
 }
 
 impl LogConfig {
@@ -63,5 +68,6 @@ impl LogConfig {
         producer_id_expiration_ms: i64::MAX,
         tail_cache_bytes_max: 0,
         disk_reserve_bytes: 0,
+        closed_aborts_max: CLOSED_ABORTS_MAX,
     };
 }

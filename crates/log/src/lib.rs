@@ -33,7 +33,7 @@ mod truncate;
 pub use append::validate::{AfterCheck, CheckError, CheckRules, CheckedBatch};
 pub use append::{AppendOrigin, Appended};
 pub use compact::{Compacted, CompactionError, CompactionPlan, Replacement};
-pub use config::LogConfig;
+pub use config::{CLOSED_ABORTS_MAX, LogConfig};
 pub use dedup::{BatchIds, DedupConfig, DedupCounts, DedupStats, EventId, IdHasher, IdSource, SampleAge};
 pub use derive::{PRODUCER_HOLD, Unknown};
 pub use error::{AppendError, DiskError, LogError, ReadError};

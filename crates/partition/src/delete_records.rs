@@ -103,6 +103,7 @@ mod tests {
             producer_id_expiration_ms: i64::MAX,
             tail_cache_bytes_max: 0,
             disk_reserve_bytes: 0,
+            closed_aborts_max: stream_log::CLOSED_ABORTS_MAX,
         };
         let disk = Arc::new(MemoryDisk::new(1));
         Log::create(disk, "/t-0".as_ref(), Uuid([1; 16]), config, WallMillis(0)).expect("an empty disk takes a log")

@@ -162,6 +162,7 @@ fn log() -> Log {
         producer_id_expiration_ms: 1,
         tail_cache_bytes_max: 0,
         disk_reserve_bytes: 0,
+        closed_aborts_max: stream_log::CLOSED_ABORTS_MAX,
     };
     let now = Now::default();
     let disk = Arc::new(MemoryDisk::new(0));

@@ -38,9 +38,7 @@ use crate::repair::HolesFile;
 use crate::segment::Segment;
 use crate::segment_checkpoint::SegmentCheckpoint;
 use crate::set_aside::SetAside;
-use crate::transaction::{
-    AbortedIndex, Block, CLOSED_ENTRIES_MAX, ENTRY_BYTES, StoredAborts, Transactions, load_indexes,
-};
+use crate::transaction::{AbortedIndex, Block, ENTRY_BYTES, StoredAborts, Transactions, load_indexes};
 use list::Contents;
 use topic_id::TopicIdFile;
 
@@ -398,7 +396,7 @@ impl<'a> Opening<'a> {
 
         let sizes = closed.iter().filter_map(|it| disk.file_len(&name::path(dir, it.start, name::TXN_INDEX)).ok());
         let bytes: u64 = sizes.sum();
-        if bytes > (CLOSED_ENTRIES_MAX * ENTRY_BYTES) as u64 { closed } else { Vec::new() }
+        if bytes > (self.config.closed_aborts_max * ENTRY_BYTES) as u64 { closed } else { Vec::new() }
     }
 
     /// A derivation that has read nothing yet.

@@ -27,7 +27,7 @@ pub(crate) use aborted::{AbortedIndex, IndexEntry};
 pub(crate) use index_file::{ENTRY_BYTES, decode, encode, load_indexes, mark_unfinished, read_index, save_index};
 pub(crate) use lookup::{AbortLookup, Overlapping};
 pub(crate) use stored::{Block, StoredAborts};
-pub(crate) use unload::{ACTIVE_ENTRIES_MAX, CLOSED_ENTRIES_MAX};
+pub(crate) use unload::ACTIVE_ENTRIES_MAX;
 
 /// A transaction without a marker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -14,8 +14,6 @@ use crate::error::{Context, DiskError, LogError};
 use crate::files::name;
 use crate::log::Log;
 
-/// Closed segments keep their entries in memory while they have at most this many together: 32 KiB.
-pub(crate) const CLOSED_ENTRIES_MAX: usize = 1024;
 /// The active segment rolls when it has this many entries: 256 KiB.
 pub(crate) const ACTIVE_ENTRIES_MAX: usize = 8192;
 
@@ -69,7 +67,9 @@ impl Log {
 
         // The extent's checksum ends at the synced offset, and can take a block only as a whole.
         let limit = view.synced.min(view.high_watermark.offset()).min(self.active.segment.base_offset);
-        if !view.continuity.missing.is_empty() || resident.get(Offset::ZERO..limit).len() <= CLOSED_ENTRIES_MAX {
+        if !view.continuity.missing.is_empty()
+            || resident.get(Offset::ZERO..limit).len() <= self.config.closed_aborts_max
+        {
             return Vec::new();
         }
 

@@ -103,6 +103,12 @@ impl Case {
             Step::RepairAll => self.repair_all(),
             Step::AcceptLoss => self.accept_loss(),
         }
+
+        if self.replica.config.closed_aborts_max == 0 {
+            // It reports no failure, but the power may go while it writes a file.
+            self.replica.log().close_idle();
+            self.handle(Ok(()));
+        }
     }
 
     /// The log appends as a leader if it can, which checks its sequences and event ids. Otherwise it follows.

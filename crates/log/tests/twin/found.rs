@@ -17,6 +17,7 @@ const PLAIN: Settings = Settings {
     is_tiered: false,
     deduplicates: false,
     evicts_producers: false,
+    unloads_aborts: false,
 };
 const TIERED: Settings = Settings { is_tiered: true, ..PLAIN };
 

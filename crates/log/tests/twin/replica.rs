@@ -60,6 +60,7 @@ impl Replica {
             retention_ms: None,
             delete_retention_ms: 0,
             local_retention: settings.is_tiered.then_some(LocalRetention { ms: None, bytes: Some(0) }),
+            closed_aborts_max: if settings.unloads_aborts { 0 } else { stream_log::CLOSED_ABORTS_MAX },
             ..support::config()
         };
 

@@ -23,6 +23,8 @@ pub struct Settings {
     pub deduplicates: bool,
     /// The log has memory for only [`PRODUCERS_KEPT`].
     pub evicts_producers: bool,
+    /// The aborts of closed segments leave memory after every step, however few they are.
+    pub unloads_aborts: bool,
 }
 
 /// Chooses one of a list, whatever its length is when the step runs (percent).
@@ -149,6 +151,7 @@ pub fn draw(seed: u64, is_plain: bool) -> (Settings, Vec<Step>) {
         is_tiered: random.below(4) == 0,
         deduplicates: random.below(4) == 0,
         evicts_producers: seed % 4 == 3,
+        unloads_aborts: seed.is_multiple_of(3),
     };
 
     // Features mask each other, so a case has about half of the kinds.

@@ -82,6 +82,7 @@ pub(crate) fn config() -> LogConfig {
         producer_id_expiration_ms: i64::MAX,
         tail_cache_bytes_max: 0,
         disk_reserve_bytes: 0,
+        closed_aborts_max: stream_log::CLOSED_ABORTS_MAX,
     }
 }
 

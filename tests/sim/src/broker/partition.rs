@@ -244,5 +244,6 @@ pub(crate) fn log_config(id: &TopicPartition) -> LogConfig {
         producer_id_expiration_ms: 24 * 3600 * 1000,
         tail_cache_bytes_max: 700,
         disk_reserve_bytes: 0,
+        closed_aborts_max: stream_log::CLOSED_ABORTS_MAX,
     }
 }

@@ -48,6 +48,7 @@ impl Replica {
             producer_id_expiration_ms: i64::MAX / 2,
             tail_cache_bytes_max: 512,
             disk_reserve_bytes: 0,
+            closed_aborts_max: stream_log::CLOSED_ABORTS_MAX,
         };
         let disk = Arc::new(MemoryDisk::new(random.draw()));
         let shared: Arc<dyn Disk> = disk.clone();

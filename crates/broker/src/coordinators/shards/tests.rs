@@ -148,6 +148,7 @@ fn settings() -> TopicSettings {
             producer_id_expiration_ms: i64::MAX,
             tail_cache_bytes_max: 0,
             disk_reserve_bytes: 0,
+            closed_aborts_max: stream_log::CLOSED_ABORTS_MAX,
         },
         flush: FlushSettings { messages: i64::MAX, ms: i64::MAX },
         min_insync_replicas: None,

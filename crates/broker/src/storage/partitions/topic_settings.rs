@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stream_codec::batch::TimestampType;
 use stream_codec::compression::Compression;
 use stream_config::ServerConfig;
-use stream_log::{CheckRules, LocalRetention, LogConfig};
+use stream_log::{CLOSED_ABORTS_MAX, CheckRules, LocalRetention, LogConfig};
 use stream_metadata::config_def::{self, CompressionType, StaticConfig, TopicConfig};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage};
 use stream_schema::registry::Subject;
@@ -164,6 +164,7 @@ fn log_config(config: &ServerConfig, producer_id_expiration_ms: i64, topic: &Top
         producer_id_expiration_ms,
         tail_cache_bytes_max: limits::TAIL_CACHE_BYTES_PER_PARTITION_MAX,
         disk_reserve_bytes: config.disk.reserve_bytes,
+        closed_aborts_max: CLOSED_ABORTS_MAX,
     }
 }
 

@@ -60,6 +60,7 @@ pub fn config() -> LogConfig {
         producer_id_expiration_ms: 24 * 3600 * 1000,
         tail_cache_bytes_max: 1 << 20,
         disk_reserve_bytes: 0,
+        closed_aborts_max: stream_log::CLOSED_ABORTS_MAX,
     }
 }
 
