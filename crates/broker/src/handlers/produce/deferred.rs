@@ -86,7 +86,7 @@ impl Submission {
         match partition.is_retry(&batch) {
             Ok(_) => self.push(slot, partition, batch),
             Err(refusal) => {
-                self.fail_slot(slot, &partition.id.topic, partition.id.partition.get(), partition.outcome_of(&refusal))
+                self.fail_slot(slot, &partition.id.topic, partition.id.partition.get(), partition.outcome_of(&refusal));
             }
         }
     }

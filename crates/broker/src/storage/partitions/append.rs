@@ -119,15 +119,15 @@ impl Producing {
     }
 }
 
-/// Whether the log has this batch already; an error if it has other records with its sequences. Takes its time.
-pub(crate) fn is_retry(&self, batch: &CheckedBatch) -> Result<bool, Refusal> {
-    match self.reader() {
-        Some(reader) if batch.header().has_producer_id() => reader.is_retry(batch).map_err(Refusal::Log),
-        _ => Ok(false),
-    }
-}
-
 impl Partition {
+    /// Whether the log has this batch already; an error if it has other records with its sequences. Takes its time.
+    pub(crate) fn is_retry(&self, batch: &CheckedBatch) -> Result<bool, Refusal> {
+        match self.reader() {
+            Some(reader) if batch.header().has_producer_id() => reader.is_retry(batch).map_err(Refusal::Log),
+            _ => Ok(false),
+        }
+    }
+
     /// The response to a batch that the replica has rejected.
     pub(crate) fn outcome_of(&self, refusal: &Refusal) -> AppendOutcome {
         match refusal {
