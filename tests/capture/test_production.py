@@ -62,7 +62,7 @@ def check_acls(cluster, ports: dict[str, str]) -> None:
         assert "capture-failing" not in json.dumps(status(cluster)), "anyone can send an invalid event"
         cluster.allow(user, "--operation", "write", "--topic", DEAD_LETTERS)
         assert send(url, [valid, invalid], tls=cluster.tls).status == 200
-        assert events.ids() == [valid["uuid"]] * 2
+        assert events.ids() == [valid["uuid"]]
         assert [headers_of(letter)["user"] for letter in letters.records()] == [f"User:{user}"]
         sent = [event(), event("$ai_generation")]
         assert run_sdk("python-8", url, sent, cluster.ca_file) == []

@@ -60,10 +60,13 @@ def test_one_throttled_partition_stops_the_whole_request(node):
     assert len(Tail(node, topic).records()) == 1
 
 
-def test_capture_stores_no_event_while_its_dead_letters_have_no_room(node):
+def test_capture_stores_a_valid_event_once_while_its_dead_letters_have_no_room(node):
     node.create_topic(TOPIC)
     node.create_topic(DEAD_LETTERS)
     url, valid = capture.broker_url(node.brokers[1]), event()
     assert send(url, [valid, event("")]).status == 503
-    assert send(url, [valid]).status == 200
     assert Tail(node).ids() == [valid["uuid"]]
+
+    # The SDK's retry is skipped, but not another event with its id.
+    assert send(url, [valid, valid | {"event": "corrected"}]).status == 200
+    assert Tail(node).ids() == [valid["uuid"]] * 2

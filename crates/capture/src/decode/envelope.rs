@@ -35,6 +35,8 @@ pub(super) struct EnvelopeWriter {
 pub(super) struct Span {
     pub(super) value: Range<usize>,
     pub(super) id: Range<usize>,
+    /// From the start of `value`.
+    pub(super) content: Range<usize>,
     pub(super) fault: Option<Fault>,
     pub(super) is_time_replaced: bool,
 }
@@ -97,6 +99,7 @@ impl EnvelopeWriter {
         let time_ms = self.time_of(&fields);
         let replaced_time = fields.timestamp.filter(|_| time_ms.is_none());
         timestamp::write(time_ms.unwrap_or_else(|| self.arrival_ms - fields.age_ms()), output);
+        let content_start = output.len() - start;
         output.extend_from_slice(self.team_members.as_bytes());
         write_member("event", if is_object(event) { fields.event } else { Some(event) }, output);
         match fields.distinct_id {
@@ -112,6 +115,7 @@ impl EnvelopeWriter {
         }
         write_member("session_id", fields.session_id, output);
         write_member("window_id", fields.window_id, output);
+        let content = content_start..output.len() - start;
         output.extend_from_slice(&self.request_members);
         write_member("options", fields.options, output);
         write_member("original_timestamp", replaced_time, output);
@@ -124,7 +128,7 @@ impl EnvelopeWriter {
             envelope.iter_mut().filter(|byte| matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
         }
         let fault = if is_too_large || envelope.len() > bytes_max { Some(too_large) } else { fields.fault(event) };
-        Span { fault, is_time_replaced: replaced_time.is_some(), value: start..output.len(), id }
+        Span { fault, is_time_replaced: replaced_time.is_some(), value: start..output.len(), id, content }
     }
 
     /// `None` if the event has no usable timestamp.

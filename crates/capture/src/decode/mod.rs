@@ -86,6 +86,8 @@ pub struct Event {
     pub id: Bytes,
     /// The envelope.
     pub value: Bytes,
+    /// Where in the envelope its team, name, user and properties are. Unlike its times, a retry leaves them as they are.
+    pub content: std::ops::Range<usize>,
     /// Why it is a dead letter.
     pub fault: Option<Fault>,
     /// Whether its timestamp was unreadable or implausible.
@@ -191,6 +193,7 @@ fn write_envelopes(
     charge.grow(output.len().saturating_sub(capacity))?;
     let output = Bytes::from(output);
     let events = spans.into_iter().map(|span| Event {
+        content: span.content,
         id: output.slice(span.id),
         value: output.slice(span.value),
         fault: span.fault,

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_client::{NewTopic, ProducerRecord, partition_for_key};
+use stream_client::{NewTopic, ProducerRecord};
 use stream_codec::batch::RecordHeader;
 use stream_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
@@ -66,16 +66,6 @@ impl Service {
             }
         }
         failure.map_or(Ok(()), |error| Err(self.dead_letters_failed(&error)))
-    }
-
-    /// Fails if the partition for dead letters refuses records for the time being.
-    pub(super) async fn await_dead_letter_topic(&self, deadline: Instant) -> Result<(), Refusal> {
-        let topic = &self.config.dead_letter_topic;
-        // The write creates a missing topic, and reports a denied one.
-        let Ok(count) = self.writer.partition_count(topic, 0, deadline).await else { return Ok(()) };
-
-        let partition = partition_for_key(self.config.topic.as_bytes(), count);
-        self.writer.await_ready(topic, &[partition]).await.map_err(|error| self.dead_letters_failed(&error))
     }
 
     fn dead_letters_failed(&self, error: &WriteError) -> Refusal {

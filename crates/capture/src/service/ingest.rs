@@ -126,7 +126,7 @@ impl Service {
         Ok(Origin { key: team.key.clone(), partition: partition_for_key(&team.key, count), arrival_ms })
     }
 
-    /// Valid events come first: if their dead letters are denied or rejected, they are stored all the same.
+    /// Valid events come first: if dead letters cannot be written, they are stored all the same, and the SDK's retries skip them.
     async fn commit(
         &self,
         events: &mut [Event],
@@ -136,10 +136,16 @@ impl Service {
         deadline: Instant,
     ) -> Result<(), Refusal> {
         let (mut letters, mut records, mut valid) = (Vec::new(), Vec::new(), Vec::new());
+        let mut stored: Vec<&Event> = Vec::new();
+        let has_unacknowledged = !self.unacknowledged.is_empty();
         for event in events {
             let value = event.value.clone();
             if let Some(Fault { path, message }) = event.fault {
                 letters.push(DeadLetter { value, path, error: message.into() });
+                continue;
+            }
+            if has_unacknowledged && self.unacknowledged.contains(event) {
+                stored.push(event);
                 continue;
             }
             records.push(ProducerRecord {
@@ -153,20 +159,17 @@ impl Service {
             valid.push(event);
         }
 
-        // Otherwise each of the SDK's retries would store the valid events once more.
-        if !records.is_empty() && !letters.is_empty() {
-            Box::pin(self.await_dead_letter_topic(deadline)).await?;
-        }
-
         let outcomes = self.writer.write(&self.config.topic, records, charge, deadline).await;
         let outcomes = outcomes.map_err(|error| self.not_committed(&error))?;
         self.events.commit(outcomes.iter().filter(|outcome| outcome.is_ok()).count());
         for (event, outcome) in valid.into_iter().zip(outcomes) {
             match outcome {
-                Ok(_) if event.is_time_replaced => {
-                    self.replaced_timestamps.fetch_add(1, Ordering::Relaxed);
+                Ok(_) => {
+                    if event.is_time_replaced {
+                        self.replaced_timestamps.fetch_add(1, Ordering::Relaxed);
+                    }
+                    stored.push(event);
                 }
-                Ok(_) => {}
                 Err(error) if error.is_rejection() => {
                     let may_shrink = kind == EventKind::Ai && error.code() != ErrorCode::InvalidRecord;
                     event.fault = Some(if may_shrink { Fault::AI_TOO_LARGE } else { REJECTED });
@@ -175,7 +178,14 @@ impl Service {
                 Err(error) => return Err(self.not_committed(&error)),
             }
         }
-        self.commit_dead_letters(letters, origin, charge, deadline).await
+
+        let committed = self.commit_dead_letters(letters, origin, charge, deadline).await;
+        if committed.is_err() {
+            self.unacknowledged.add(&stored);
+        } else if has_unacknowledged {
+            self.unacknowledged.remove(&stored);
+        }
+        committed
     }
 
     pub(super) fn charged(&self, response: Vec<u8>) -> Result<Bytes, NoMemory> {

@@ -5,6 +5,7 @@ mod ingest;
 mod rejections;
 mod routes;
 mod static_files;
+mod unacknowledged;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,6 +25,7 @@ use crate::writer::Writer;
 use rejections::Rejections;
 pub use rejections::{RejectionCount, RejectionReason};
 pub use static_files::StaticSource;
+use unacknowledged::Unacknowledged;
 
 /// The user as which capture writes inside a broker.
 pub const USER: &str = "insights-capture";
@@ -104,6 +106,7 @@ struct Service {
     overload: LastFailure,
     events: Progress,
     dead_letters: Progress,
+    unacknowledged: Unacknowledged,
 }
 
 /// How writing to one topic goes.
@@ -148,6 +151,7 @@ impl Capture {
             overload: LastFailure::default(),
             events: Progress::default(),
             dead_letters: Progress::default(),
+            unacknowledged: Unacknowledged::default(),
         });
         let listener = Listener::start(sockets, tls, &service.memory, Arc::clone(&service));
         Capture { service, listener }

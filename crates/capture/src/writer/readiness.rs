@@ -24,7 +24,7 @@ impl Writer {
     ///
     /// # Errors
     /// The reason of a partition that still refuses records.
-    pub(crate) async fn await_ready(&self, topic: &str, partitions: &[i32]) -> Result<(), WriteError> {
+    pub(super) async fn await_ready(&self, topic: &str, partitions: &[i32]) -> Result<(), WriteError> {
         let deadline = Instant::now() + WAIT_MAX;
         match self.throttled_until(topic, partitions) {
             Some(end) if end + BACKOFF >= deadline => return Err(WriteError::Throttled),
