@@ -20,6 +20,7 @@ mod failed_fsync;
 mod failed_open;
 mod full_disk;
 mod groups;
+mod http_writer;
 mod idle_partitions;
 mod interruptions;
 mod kafka_parity;

@@ -117,6 +117,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "host",
             "config",
             "broker",
+            "capture",
             "server",
             "sim",
             "scheduler",
