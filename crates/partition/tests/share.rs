@@ -238,3 +238,32 @@ fn a_record_is_dropped_only_by_a_rejection_or_a_setting() {
         assert_eq!((machine.start_offset(), machine.take_outcomes().dropped), (Offset(1), 1));
     }
 }
+
+#[test]
+fn after_a_write_that_is_refused_for_memory_only_unfinished_records_are_delivered() {
+    let now = Monotonic::from_millis(0);
+    let batches = [LogBatch { offsets: Offset(0)..Offset(10), is_deliverable: true }];
+    let demand = |records_max| Demand { owner: "worker".into(), records_max, is_strict: true, is_first: true };
+    let acknowledgement = |offset, kind| Acknowledgement { offsets: Offset(offset)..Offset(offset + 1), kind };
+    let mut machine = load(&[]);
+    assert_eq!(machine.acquire(now, &demand(2), Offset::ZERO, &batches).count, 2);
+
+    let with_gap = [acknowledgement(0, AcknowledgeType::Release), acknowledgement(1, AcknowledgeType::Accept)];
+    let first = machine.acknowledge(now, "worker", &with_gap).expect("it holds the records");
+    machine.begin_write().expect("two records have changed");
+    machine.end_refused_write();
+    assert_eq!((machine.is_stored(first), machine.next_offset()), (false, None));
+
+    let later = Monotonic::from_millis(50);
+    machine.expire(later);
+    assert_eq!(machine.next_offset(), Some(Offset::ZERO));
+    assert_eq!(machine.acquire(later, &demand(10), Offset::ZERO, &batches).count, 1);
+    let second = machine.acknowledge(later, "worker", &[acknowledgement(0, AcknowledgeType::Accept)]);
+    let second = second.expect("it holds the record");
+
+    // The gap is closed, so this write needs no memory.
+    let write = machine.begin_write().expect("nothing is stored yet");
+    assert_eq!((write.start_offset, write.ranges.len()), (Offset(2), 0));
+    machine.end_write(true);
+    assert_eq!((machine.is_stored(second), machine.next_offset()), (true, Some(Offset(2))));
+}

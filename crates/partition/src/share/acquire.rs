@@ -90,7 +90,12 @@ impl SharePartition {
         if self.counts().available > 0 {
             return self.unfinished.iter().find(|span| span.state == State::Available).map(|span| span.offsets.start);
         }
-        (self.counts().total() < self.config.locks_max).then_some(self.end)
+        (self.room() > 0).then_some(self.end)
+    }
+
+    /// How many records that were never delivered may be acquired.
+    fn room(&self) -> u64 {
+        if self.changes.is_refused { 0 } else { self.config.locks_max.saturating_sub(self.counts().total()) }
     }
 
     /// Finishes the records that the log has deleted. Those that are locked or archiving end as usual. Returns the offsets that
@@ -109,7 +114,7 @@ impl SharePartition {
     pub fn acquire(&mut self, now: Monotonic, demand: &Demand, from: Offset, batches: &[LogBatch]) -> Acquisition {
         assert!(from <= self.end);
         let (mut acquisition, mut demand, mut next) = (Acquisition::default(), demand.clone(), from);
-        let mut room = self.config.locks_max.saturating_sub(self.counts().total());
+        let mut room = self.room();
         let mut hard_room = UNFINISHED_MAX.saturating_sub(self.counts().total());
         for LogBatch { offsets, is_deliverable } in batches {
             self.skip(next..if *is_deliverable { offsets.start } else { offsets.end });

@@ -24,6 +24,8 @@ pub(super) struct Changes {
     /// How many of `queued` are being written.
     in_flight: usize,
     has_failed: bool,
+    /// The last write has failed because the share coordinator has no memory for more ranges.
+    pub(super) is_refused: bool,
 }
 
 impl Changes {
@@ -33,7 +35,7 @@ impl Changes {
 
     /// Whether further deliveries could not be acknowledged soon.
     pub(super) fn is_backlogged(&self) -> bool {
-        self.has_failed || self.queued.len() >= WRITE_RANGES_MAX
+        (self.has_failed && !self.is_refused) || self.queued.len() >= WRITE_RANGES_MAX
     }
 
     pub(super) fn push(&mut self, span: &Span, state: DeliveryState) {
@@ -83,7 +85,7 @@ impl SharePartition {
         version <= self.changes.stored
     }
 
-    /// Whether the last write has failed. Nothing is acquired until one succeeds.
+    /// Whether the last write has failed. No new record is acquired until one succeeds.
     pub fn has_failed_write(&self) -> bool {
         self.changes.has_failed
     }
@@ -116,10 +118,18 @@ impl SharePartition {
         let changes = &mut self.changes;
         let written = std::mem::take(&mut changes.in_flight);
         changes.has_failed = !is_committed;
+        changes.is_refused = false;
         if is_committed {
             changes.queued.drain(..written);
             changes.queued.shrink_to(changes.queued.len() * 2 + 16);
             changes.stored.0 += written;
         }
+    }
+
+    /// Ends a write for which the share coordinator has no memory. Unfinished records are still delivered again, because only their
+    /// acknowledgements shrink the state, so that a later write fits.
+    pub fn end_refused_write(&mut self) {
+        self.end_write(false);
+        self.changes.is_refused = true;
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use stream_admin::queues::QueueActivity;
 use stream_client::Finding;
 use stream_partition::share::Exhausted;
-use stream_types::{InFlight, ProblemKind};
+use stream_types::{ErrorCode, InFlight, ProblemKind};
 
 use super::read::readable_end;
 use super::totals::Totals;
@@ -142,10 +142,12 @@ impl Queues {
         let now = self.context.clock.monotonic();
         let write_error = queue.lock().write_error.filter(|(_, since)| now.since(*since) >= WRITE_FAILURE_MIN);
         let state = write_error.map(|(error, _)| {
-            let message = format!(
-                "gets no records of {partition}, because its state cannot be stored ({error}): bring back the replicas of \
-                 __share_group_state"
-            );
+            let advice = match error {
+                ErrorCode::PolicyViolation => "delete unused share groups, or raise hanzo.memory.bytes",
+                _ => "bring back the replicas of __share_group_state",
+            };
+            let message =
+                format!("gets no records of {partition}, because its state cannot be stored ({error}): {advice}");
             problem(ProblemKind::QueueStateUnwritable, message)
         });
         let limit = backoff_limit(queue).map(|(waiting, limit)| {

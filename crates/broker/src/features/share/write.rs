@@ -73,7 +73,10 @@ fn end(queue: &Arc<Queue>, now: Monotonic, result: Result<(), ErrorCode>) -> Opt
     state.write_error = result.err().map(|error| (error, state.write_error.map_or(now, |(_, since)| since)));
     let machine = state.machine.as_mut().expect("only a loaded queue writes");
     let was_blocked = machine.next_offset().is_none();
-    machine.end_write(result.is_ok());
+    match result {
+        Err(ErrorCode::PolicyViolation) => machine.end_refused_write(),
+        _ => machine.end_write(result.is_ok()),
+    }
     let (is_unblocked, is_archiving) = (was_blocked && machine.next_offset().is_some(), machine.counts().archiving > 0);
     let next = result.ok().and_then(|()| machine.begin_write());
     drop(state);
