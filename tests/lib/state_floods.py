@@ -9,7 +9,7 @@ import json
 import struct
 import uuid
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import NamedTuple
 
@@ -19,6 +19,8 @@ from lib.broker import HanzoStream, wait_for
 from lib.coordinator import wait_for_coordinator
 from lib.costly import array, text
 from lib.floods import PARTITION_RESPONSE, flood_producers, init_producer
+from lib.health import http_get
+from lib.metrics import metric
 from lib.ports import free_port
 from lib.queues import ACCEPT, RELEASE, Member, acquired, error_of
 from lib.rest import Rest
@@ -32,6 +34,8 @@ SUBSCRIPTION_RESOURCE, GROUP_RESOURCE = 16, 32
 SECONDS = 120
 # A flood goes on for so many rounds after the first refusal.
 ROUNDS_AT_THE_LIMIT = 5
+# A segment rolls after 8,192 aborts, and only then can they leave memory.
+ABORTS, ABORTING_PARTITIONS = 9000, 20
 
 OK = "NONE"
 POLICY_VIOLATION = "POLICY_VIOLATION"
@@ -122,12 +126,13 @@ class Flood:
     may_pass: bool = False
     # Of `TOPIC`, which is created first.
     partitions: int = 1
-    topic_configs: dict[str, str] = field(default_factory=dict)
     prepare: Callable[[Target], None] = lambda _: None
+    # Shows that the state is bounded, where no refusal does.
+    check: Callable[[Target], None] = lambda _: None
     is_secured: bool = False
 
     def begin(self, target: Target) -> None:
-        (created,) = target.create_topics([TOPIC], self.partitions, self.topic_configs)
+        (created,) = target.create_topics([TOPIC], self.partitions)
         assert created.error_code == 0, created
         target.topic_id = created.topic_id
         self.prepare(target)
@@ -158,6 +163,7 @@ class Flood:
 
         assert accepted, "nothing was accepted"
         assert refused_rounds or self.may_pass, f"no refusal in {number} rounds"
+        self.check(target)
         return number
 
 
@@ -437,19 +443,27 @@ def _pending_offsets(target: Target, number: int) -> list[Outcome]:
 
 
 def _aborts(target: Target, number: int) -> list[Outcome]:
-    """One transaction in each of 1,000 partitions."""
-    outcomes, identity = _begin(target, "aborting", 1000)
+    """One transaction in every partition."""
+    outcomes, identity = _begin(target, "aborting", ABORTING_PARTITIONS)
     if outcomes != [Outcome(OK)]:
         return outcomes
 
     producer = {"producer_id": identity["producer_id"], "producer_epoch": identity["producer_epoch"], "base_sequence": 0}
     batch = Batch([b"v"], attributes=TRANSACTIONAL, **producer).encode()
-    rows = b"".join(struct.pack(">ii", index, len(batch)) + batch for index in range(1000))
-    body = text("aborting") + struct.pack(">hi", -1, SECONDS * 1000) + array(1, text(TOPIC) + array(1000, rows))
+    rows = b"".join(struct.pack(">ii", index, len(batch)) + batch for index in range(ABORTING_PARTITIONS))
+    body = text("aborting") + struct.pack(">hi", -1, SECONDS * 1000) + array(1, text(TOPIC) + array(ABORTING_PARTITIONS, rows))
     target.connection.send_raw(framed(request_header(0, 7) + body))
     codes = {row[1] for row in PARTITION_RESPONSE.iter_unpack(target.connection.receive_frame()[14 + len(TOPIC) : -4])}
 
     return [Outcome(error_name(code)) for code in codes] + _outcomes([target.ask("EndTxn", 3, committed=False, **identity)])
+
+
+def _check_aborts_left_memory(target: Target) -> None:
+    def used() -> float:
+        return metric(http_get(target.broker, "/metrics")[1], "hanzo_memory_used_bytes", purpose="log_indexes")
+
+    all_bytes = 32 * ABORTS * ABORTING_PARTITIONS
+    wait_for(lambda: 0 < used() < all_bytes / 4, SECONDS, lambda: f"the logs keep {used()} bytes, of {all_bytes} of aborts")
 
 
 def _markers(target: Target, number: int) -> list[Outcome]:
@@ -587,11 +601,11 @@ FLOODS = {
     "aborts": Flood(
         ("EndTxn",),
         _aborts,
-        500,
+        ABORTS,
         may_pass=True,
-        partitions=1000,
-        topic_configs={"segment.ms": "20000"},
+        partitions=ABORTING_PARTITIONS,
         prepare=_create_transactions_topic,
+        check=_check_aborts_left_memory,
     ),
     "markers": Flood(("WriteTxnMarkers",), _markers, 150, may_pass=True, prepare=_create_offsets_topic),
     "fetch_sessions": Flood(("Fetch",), _fetch_sessions, 300, "no session"),
@@ -624,6 +638,6 @@ STATELESS = {
     "It creates only the three internal topics": "FindCoordinator",
     "Its state ends with the connection, and connections are limited": "SaslHandshake SaslAuthenticate",
     "It is always declined": "StreamsGroupTopologyDescriptionUpdate",
-    "Nodes pass on with it what one of the other requests has asked for": "NodeMessage",
+    "It only reads, or passes on what another request has asked for, or requests the compaction of an existing replica": "NodeMessage",
 }
 STATELESS_IN_THE_REGISTRY = {"DeleteSubject", "DeleteVersion", "DeleteConfig", "DeleteMode"}
