@@ -229,7 +229,7 @@ def _settings_of_long_groups(target: Target, number: int) -> list[Outcome]:
 
 
 def _metrics_subscriptions(target: Target, number: int) -> list[Outcome]:
-    return _set_configs(target, SUBSCRIPTION_RESOURCE, _names(number, 10), "match", "client_id=(.{20}x){10}")
+    return _set_configs(target, SUBSCRIPTION_RESOURCE, _names(number, 10), "match", "client_id=([a-z]{20}x){20}")
 
 
 def _acls(target: Target, number: int) -> list[Outcome]:
