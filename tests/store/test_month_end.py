@@ -146,6 +146,10 @@ def test_dead_letters_of_the_range_count_until_they_are_replayed(site, topic_nam
     assert (report["unreplayed_dead_letters"], verified()) == (1, 2)
     assert report["notes"][0].startswith("1 dead letter of this range")
 
+    node.run("dead-letters", "replay", "--topic", topic, "--group", "too-early")
+    assert len(node.command("consume", "dead_letter", "-e").splitlines()) == 4, "both have failed again"
+    assert (site.stats(topic, *MONTH)["unreplayed_dead_letters"], verified()) == (1, 2)
+
     node.command("configs", "alter", "--topic", topic, "--delete", "hanzo.validation")
     node.command("dead-letters", "replay", "--topic", topic)
     assert (site.stats(topic, *MONTH)["unreplayed_dead_letters"], verified()) == (0, 0)

@@ -3,9 +3,12 @@
 use stream_client::{Client, ConfigEntry};
 
 use super::count::letters;
+use super::duplicates::Duplicates;
+use super::generations::Superseded;
 use super::letter::Letter;
+use super::plan::Due;
 use super::progress::{Progress, REPLAY_GROUP};
-use super::read::{Reader, Selection};
+use super::read::{Range, Reader, Selection, Terminal};
 use crate::error::{AdminError, Tried};
 use crate::selection::TimeRange;
 use crate::text::quoted;
@@ -70,24 +73,53 @@ async fn count(client: &Client, source: SourceRange<'_>) -> Result<u64, AdminErr
         topics: vec![source.topic.to_owned()],
         of_source: config.and_then(|config| config.value.as_ref()).map(|name| name.replace("{topic}", source.topic)),
         since: since.map(|since| format_moment(since - CLOCK_LEAD_MS_MAX)),
+        // Only commands count, so the console's limit on generations does not apply.
+        terminal: Some(Terminal { bar: |_| indicatif::ProgressBar::hidden(), notify: |_| {} }),
         ..Selection::default()
     };
-    let Some(range) = selection.range(client).await? else { return Ok(0) };
+    let Some(range) = Box::pin(selection.range_with_stamps(client)).await? else { return Ok(0) };
 
+    // The replay group needs a permission of its own, so it is read only if there is a letter.
+    if !Box::pin(has_letter(client, source, &selection, &range)).await? {
+        return Ok(0);
+    }
+    let due = Box::pin(earlier_replays(client, &selection, &range)).await?;
+
+    // A record counts once, however many copies and generations of its letter there are.
+    let mut duplicates = due.earlier.clone();
     let mut reader = Reader::new(client, &selection, &range, indicatif::ProgressBar::hidden()).await?;
-    let mut progress = None;
     let mut count = 0;
-    while let Some(mut found) = reader.next().await? {
-        found.retain(|letter| source.has(letter));
-
-        // The replay group needs a permission of its own, so it is read only if there is a letter.
-        if progress.is_none() && !found.is_empty() {
-            let read = Progress::read(client, REPLAY_GROUP, selection.topic()).await;
-            progress = Some(read.tried(|| format!("reading the offsets of group '{REPLAY_GROUP}'"))?);
-        }
-        if let Some(progress) = &progress {
-            count += found.iter().filter(|letter| !progress.was_sent(letter)).count() as u64;
+    while let Some(found) = reader.next().await? {
+        for letter in &found {
+            let is_newest = duplicates.insert(letter) && !due.superseded.contains(letter);
+            count += u64::from(is_newest && source.has(letter) && !due.memory.was_sent(letter));
         }
     }
     Ok(count)
+}
+
+async fn has_letter(
+    client: &Client,
+    source: SourceRange<'_>,
+    selection: &Selection,
+    range: &Range,
+) -> Result<bool, AdminError> {
+    let mut reader = Reader::new(client, selection, range, indicatif::ProgressBar::hidden()).await?;
+    while let Some(found) = reader.next().await? {
+        if found.iter().any(|letter| source.has(letter)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Which letters of a range were sent, or have a newer generation. The range must reach to the end of the log.
+async fn earlier_replays(client: &Client, selection: &Selection, range: &Range) -> Result<Due, AdminError> {
+    let progress = Progress::read(client, REPLAY_GROUP, selection.topic()).await;
+    let memory = progress.tried(|| format!("reading the offsets of group '{REPLAY_GROUP}'"))?;
+    let earlier = Box::pin(Duplicates::before(client, selection, range)).await?;
+
+    let mut due = Due { memory, earlier, log: range.clone(), ..Due::default() };
+    due.superseded = Box::pin(Superseded::find(client, selection, range, &due)).await?;
+    Ok(due)
 }
