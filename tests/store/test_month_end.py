@@ -90,6 +90,16 @@ def test_a_cut_range_is_partial_until_the_archive_is_read(site, topic_name):
     assert [(found["path"], found["sum"]) for found in whole["total"]["sums"]] == [("data.cost_usd", "100.82"), ("data.tokens", "30")]
 
 
+def test_an_idle_topic_is_partial_only_beyond_its_retention(site, topic_name):
+    topic = site.node.create_topic(topic_name(), config={"retention.ms": str(DAY_MS)})
+    send(site.node, topic, ["gone"])
+    site.node.command("topics", "purge", topic, "--yes")
+
+    [note] = site.stats(topic, "--at", "1h")["notes"]
+    assert "only a purge" in note
+    assert site.stats(topic, "--at", "48h", status=PARTIAL)["status"] == "partial"
+
+
 def test_archived_records_are_printed_as_the_log_had_them(site, topic_name):
     topic = site.node.create_topic(topic_name(), config=KEPT)
     tombstone = {"value": None, "key": "", "timestamp": MARCH + 1}

@@ -1,10 +1,10 @@
 //! The offsets that may have had records of the requested range, and cannot be read any more.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stream_admin::record::offsets;
-use stream_client::{Client, OffsetSpec};
+use stream_client::{Client, OffsetSpec, ResourceType, wall_millis};
 
 use super::selection::Selection;
 use super::start::Partition;
@@ -26,6 +26,9 @@ pub(crate) struct Gaps {
     /// Single offsets after an object of the archive. A transactional topic has a marker after nearly every object, so
     /// these get only a note.
     pub(crate) single_offsets: u64,
+    /// Partitions without a record from before the range, which their present retention cannot have cut. Every idle
+    /// partition becomes one, so these get only a note.
+    pub(crate) idle_partitions: usize,
 }
 
 impl Gaps {
@@ -54,9 +57,16 @@ impl Gaps {
             begins_later.extend(shortened.into_iter().filter(|name| first.get(name) == first_at_time.get(name)));
         }
 
+        let beginning_later = begins_later.len();
+        if let Some(since) = times.since {
+            let retaining = topics_that_retain(client, &begins_later, since).await;
+            begins_later.retain(|(topic, _)| !retaining.contains(topic));
+        }
+        let idle_partitions = beginning_later - begins_later.len();
+
         log_starts.retain(|name, log_start| begins_later.contains(name) || *log_start >= selection.end_offset());
         let missing = log_starts.into_iter().map(|(partition, log_start)| Gap { partition, offsets: 0..log_start });
-        Ok(Gaps { missing: missing.collect(), single_offsets: 0 })
+        Ok(Gaps { missing: missing.collect(), single_offsets: 0, idle_partitions })
     }
 
     /// Sentences without a final period.
@@ -84,6 +94,14 @@ impl Gaps {
                 self.single_offsets
             ));
         }
+
+        if self.idle_partitions > 0 {
+            notes.push(format!(
+                "partitions with no record left from before --at: {}; retention.ms covers the range, so only a purge \
+                 or an earlier, shorter retention can have cut it",
+                self.idle_partitions
+            ));
+        }
         notes
     }
 
@@ -96,5 +114,47 @@ impl Gaps {
             places.push(format!("and {} more ranges", self.missing.len() - NAMED_MAX));
         }
         places.join(", ")
+    }
+}
+
+/// The topics whose retention deletes no record from `since` on. A configuration that cannot be read is no evidence.
+async fn topics_that_retain(client: &Client, partitions: &BTreeSet<Partition>, since: i64) -> BTreeSet<String> {
+    let mut topics: Vec<String> = partitions.iter().map(|(topic, _)| topic.clone()).collect();
+    topics.dedup();
+
+    let keys = ["cleanup.policy", "retention.bytes", "retention.ms"];
+    let configs = client.config_values(ResourceType::Topic, &topics, &keys).await.unwrap_or_default();
+    let age_ms = wall_millis().saturating_sub(since);
+    configs.into_iter().filter(|(_, config)| expires_only_older(config, age_ms)).map(|(topic, _)| topic).collect()
+}
+
+/// Whether expiry explains the deleted records, and takes only those above this age. A topic whose records never expire
+/// was purged, which can take any.
+fn expires_only_older(config: &BTreeMap<String, String>, age_ms: i64) -> bool {
+    let number = |key: &str| config.get(key).and_then(|value| value.parse::<i64>().ok());
+    config.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
+        && number("retention.bytes").is_some_and(|bytes| bytes < 0)
+        && number("retention.ms").is_some_and(|retention_ms| retention_ms >= age_ms.max(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_expiry_by_time_shows_that_a_range_is_whole() {
+        for (policy, bytes, retention_ms, expected) in [
+            ("delete", "-1", "1000", true),
+            ("compact,delete", "-1", "2000", true),
+            ("delete", "-1", "999", false),
+            ("delete", "4096", "2000", false),
+            ("delete", "-1", "-1", false),
+            ("compact", "-1", "2000", false),
+        ] {
+            let values = [("cleanup.policy", policy), ("retention.bytes", bytes), ("retention.ms", retention_ms)];
+            let config = BTreeMap::from(values.map(|(key, value)| (key.to_owned(), value.to_owned())));
+            assert_eq!(expires_only_older(&config, 1000), expected, "{config:?}");
+        }
+        assert!(!expires_only_older(&BTreeMap::new(), 1000));
     }
 }
