@@ -8,9 +8,10 @@ import shlex
 from dataclasses import dataclass
 
 import pytest
+from confluent_kafka import Producer
 
 from lib.archive import ARCHIVED, send, wait_for_group_offset
-from lib.broker import REPOSITORY
+from lib.broker import REPOSITORY, wait_for
 from lib.object_store import Directory
 from lib.production import OneNode, deployed
 
@@ -115,6 +116,26 @@ def test_archived_records_are_printed_as_the_log_had_them(site, topic_name):
     site.node.command("topics", "delete", topic, "--yes")
     site.node.create_topic(topic)
     assert site.node.command("consume", topic, *site.archive) == "", "the objects are those of another topic id"
+
+
+def test_transactions_within_an_object_leave_no_gap(site, topic_name):
+    node = site.node
+    topic = node.create_topic(topic_name(), config={"retention.ms": "-1"})
+    producer = Producer({**node.client(), "transactional.id": topic, "log_level": 0})
+    producer.init_transactions(60)
+    for value, end in [("a", producer.commit_transaction), ("aborted", producer.abort_transaction), ("b", producer.commit_transaction)]:
+        producer.begin_transaction()
+        producer.produce(topic, value, timestamp=MARCH)
+        assert producer.flush(60) == 0
+        end(60)
+    wait_for(lambda: node.command("consume", topic, "-e").split() == ["a", "b"], 60, "the last marker is written")
+
+    node.command("configs", "alter", "--topic", topic, "--set", "hanzo.archive=jsonl", "--set", "hanzo.archive.interval.ms=100")
+    wait_for_group_offset(node, topic, 6)
+    node.command("topics", "purge", topic, "--yes")
+
+    assert node.command("consume", topic, *site.archive).split() == ["a", "b"]
+    assert site.stats(topic, *site.archive, *MONTH)["gaps"] == []
 
 
 def test_a_missing_object_is_a_gap_and_a_damaged_one_an_error(site, topic_name):
