@@ -1,13 +1,18 @@
 //! What this client may do (KIP-430). A result of `None` means that the broker does not tell.
 
 use stream_security::acl::Operation;
+use stream_types::ErrorCode;
 use stream_wire::ApiKey;
 use stream_wire::describe_cluster::DescribeClusterRequest;
+use stream_wire::describe_transactions::DescribeTransactionsRequest;
 use stream_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use stream_wire::node_message::MessageKind;
 
 use crate::client::{Client, Target};
 use crate::error::ClientError;
+
+/// A transactional id that only an ACL for all ids is likely to match.
+const UNUSED_TRANSACTIONAL_ID: &str = "~any-transactional-id";
 
 impl Client {
     /// Whether the client may do this to the cluster.
@@ -20,16 +25,24 @@ impl Client {
         includes(self.call(Target::Any, &request).await.ok()?.cluster_authorized_operations, operation)
     }
 
-    /// Whether no ACL hides a transactional id from the client. Apache Kafka and older releases do not tell, and count as true.
+    /// Whether no ACL hides a transactional id from the client.
     ///
     /// # Errors
     /// When no broker responds in time.
     pub async fn sees_all_transactions(&self) -> Result<bool, ClientError> {
         let wait = self.config().request_timeout;
         match self.json_message::<bool>(MessageKind::SeesAllTransactions, Vec::new(), wait).await {
-            Err(error) if error.is_unknown_node_message() => Ok(true),
+            Err(error) if error.is_unknown_node_message() => self.may_describe_unused_transactional_id().await,
             result => result,
         }
+    }
+
+    /// For Apache Kafka and 0.9.0, which authorize an id before they look for its coordinator. It misses an ACL that denies single ids.
+    async fn may_describe_unused_transactional_id(&self) -> Result<bool, ClientError> {
+        let request = DescribeTransactionsRequest { transactional_ids: vec![UNUSED_TRANSACTIONAL_ID.into()] };
+        let response = self.call(Target::Any, &request).await?;
+        let denied = ErrorCode::TransactionalIdAuthorizationFailed.code();
+        Ok(response.transaction_states.first().is_some_and(|state| state.error_code != denied))
     }
 
     /// Whether the client may do this to the topic, which need not exist.
