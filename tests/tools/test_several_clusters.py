@@ -80,6 +80,13 @@ def test_a_script_needs_no_yes_for_a_change_that_deletes_nothing(node, topic_nam
         assert (done.returncode, done.stderr) == (0, "")
 
 
+def test_a_retention_without_its_unit_gets_a_warning(node, topic_name):
+    topic = node.create_topic(topic_name())
+
+    for command in (f"topics alter {topic} --config retention.ms=14", f"configs alter --topic {topic} --set retention.ms=14"):
+        assert "14 milliseconds; for days, write 14d" in node.run(*command.split(), "--dry-run").stderr
+
+
 def test_groups_delete_previews_and_prompts(node, cluster_id, profile, topic_name):
     topic = topic_with_records(node, topic_name())
     commit(node, "leaving", topic, {0: 5})

@@ -41,7 +41,8 @@ pub fn meaning(key: &str, value: Option<&str>) -> String {
 /// For a retention under a second, which is rather a number of days or hours without its unit.
 pub fn tiny_retention_warning(key: &str, value: &str) -> Option<String> {
     let millis: u64 = value.trim().parse().ok()?;
-    (matches!(key, "retention.ms" | "local.retention.ms") && (1..1000).contains(&millis))
+    let topic_key = key.strip_prefix("log.").unwrap_or(key);
+    (matches!(topic_key, "retention.ms" | "local.retention.ms") && (1..1000).contains(&millis))
         .then(|| format!("{key}={millis} keeps records for {millis} milliseconds; for days, write {millis}d"))
 }
 
@@ -116,6 +117,7 @@ mod tests {
     #[test]
     fn a_retention_without_its_unit_gets_a_warning() {
         assert!(tiny_retention_warning("retention.ms", "14").is_some_and(|warning| warning.ends_with("write 14d")));
+        assert!(tiny_retention_warning("log.retention.ms", "14").is_some());
         for (key, value) in [("retention.ms", "-1"), ("retention.ms", "1209600000"), ("flush.ms", "14")] {
             assert_eq!(tiny_retention_warning(key, value), None);
         }

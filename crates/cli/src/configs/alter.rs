@@ -6,7 +6,7 @@ use serde_json::json;
 use stream_admin::share_config::{DEAD_LETTER_TOPIC_KEY, check_dead_letter_topic};
 use stream_client::{Client, ConfigChange, ConfigOperation, ConfigResource, ResourceType};
 
-use super::guard::{confirm_loss, warn_of_loss};
+use super::guard::{confirm_loss, warn_of_loss, warn_of_tiny_retention};
 use super::{ResourceArguments, Whose, quotas, what};
 use crate::completions;
 use crate::connection::ConnectionArguments;
@@ -84,6 +84,7 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     for name in &unknown {
         eprintln!("note: there is no key '{name}'; `configs describe --all` shows the keys of {what}");
     }
+    warn_of_tiny_retention(&arguments.set);
     if !arguments.dry_run && !arguments.yes {
         confirm_loss(&arguments.connection, &client, &resource, &changes).await?;
     }

@@ -12,6 +12,14 @@ use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::loss::LossCounter;
 use crate::retention::{ConfigLevel, Retention, disables_tiering};
+use crate::units::tiny_retention_warning;
+
+/// Warns of a retention that seems to lack its unit. An empty topic has no loss that would show the mistake.
+pub(crate) fn warn_of_tiny_retention(settings: &[(String, String)]) {
+    for warning in settings.iter().filter_map(|(key, value)| tiny_retention_warning(key, value)) {
+        eprintln!("hanzo-stream: warning: {warning}");
+    }
+}
 
 /// Validates the changes, and has them confirmed if they delete records.
 pub(crate) async fn confirm_loss(

@@ -6,7 +6,7 @@ use serde_json::json;
 use stream_client::{ConfigChange, ConfigOperation, ConfigResource};
 
 use crate::completions;
-use crate::configs::guard::{confirm_loss, warn_of_loss};
+use crate::configs::guard::{confirm_loss, warn_of_loss, warn_of_tiny_retention};
 use crate::confirm::DRY_RUN;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -66,6 +66,7 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     if !changes.is_empty() {
         let resource = ConfigResource::topic(name);
+        warn_of_tiny_retention(&arguments.config);
         if !dry_run && !arguments.yes {
             confirm_loss(&arguments.connection, &client, &resource, &changes).await?;
         }

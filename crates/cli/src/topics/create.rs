@@ -8,11 +8,12 @@ use stream_client::NewTopic;
 use stream_types::ErrorCode;
 
 use crate::completions;
+use crate::configs::guard::warn_of_tiny_retention;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::holds::print_notes;
 use crate::output::{print, print_json};
-use crate::units::{setting, tiny_retention_warning};
+use crate::units::setting;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -61,9 +62,7 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
         Err(error) => return Err(error).tried(|| format!("creating topic '{name}'")),
     };
     if created.is_some() {
-        for warning in topic.configs.iter().filter_map(|(key, value)| tiny_retention_warning(key, value)) {
-            eprintln!("hanzo-stream: warning: {warning}");
-        }
+        warn_of_tiny_retention(&topic.configs);
         print_notes(&client, &HoldChange::of_new_topic(&topic.configs)).await;
         let subject = stream_admin::validation::subject_of_new_topic(&name, &topic.configs);
         crate::validation::warn_of_missing_schema(&client, &name, subject).await;

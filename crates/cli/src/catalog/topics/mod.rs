@@ -18,12 +18,14 @@ use stream_client::{
 use stream_types::ErrorCode;
 
 pub(super) use self::difference::{Existing, Setting, is_same};
+use super::change::Change;
 use super::kind::{Comparison, Context, Work};
 use super::needed;
 use crate::cluster;
 use crate::error::{CliError, Tried};
 use crate::loss::LossCounter;
 use crate::retention::{ConfigLevel, Retention, inherited_value};
+use crate::units::tiny_retention_warning;
 
 /// Where a value comes from that was set on the topic itself.
 const OWN: ConfigSource = ConfigSource(1);
@@ -84,8 +86,23 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     }
     let mut comparison = difference::compare(&declared, &read);
     comparison.notes.extend(notes);
+    comparison.notes.extend(comparison.changes.iter().flat_map(tiny_retention_notes));
     add_consequences(context, &topics, &read, &mut comparison).await?;
     Ok(comparison)
+}
+
+/// A note for each retention that the change sets, and that seems to lack its unit.
+fn tiny_retention_notes(change: &Change) -> Vec<String> {
+    let warnings: Vec<String> = match &change.work {
+        Work::Topic(TopicWork::Create(new)) => {
+            new.configs.iter().filter_map(|(key, value)| tiny_retention_warning(key, value)).collect()
+        }
+        Work::Topic(TopicWork::Alter { configs, .. }) => {
+            configs.iter().filter_map(|config| tiny_retention_warning(&config.name, config.value.as_deref()?)).collect()
+        }
+        _ => Vec::new(),
+    };
+    warnings.iter().map(|warning| format!("topic {}: {warning}", change.name)).collect()
 }
 
 /// Adds what each change deletes, and what it means for the groups that retention waits for.
