@@ -65,6 +65,16 @@ def test_a_key_with_a_schema_is_erased_in_each_of_its_stored_forms(shared_one_no
     assert values(node, topic) == ["other"]
 
 
+def test_a_key_that_cannot_be_decoded_keeps_the_erasure_from_being_confirmed(shared_one_node):
+    node = shared_one_node
+    topic = node.create_topic("strangers", config=COMPACT)
+    append(node, topic, 0, Batch([b"framed", b"plain"], keys=[b"\0" + (9999).to_bytes(4) + b"\x0e", b"7"]))
+
+    refusal = node.refusal("topics", "erase", topic, "--key", "7", "--yes", "--registry", node.registry_url())
+    assert "partition 0: the key at offset 0 cannot be decoded" in refusal
+    assert values(node, topic) == ["framed"]
+
+
 def test_a_topic_without_compaction_is_told_what_can_be_done(production):
     topic = production.create_topic("clicks")
     assert "topics purge clicks --before TIME" in production.refusal("topics", "erase", topic, "--key", "ada", "--yes")

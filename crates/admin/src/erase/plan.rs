@@ -32,6 +32,8 @@ pub struct ErasePlan {
     pub(super) forms: Vec<KeyForm>,
     /// The partitions that cannot get a tombstone, or whose leader could not be read.
     pub(super) unwritable: Vec<Blocker>,
+    /// The partitions with a value whose key could not be compared.
+    pub(super) undecodable: Vec<Blocker>,
 }
 
 /// What one partition has of the key.
@@ -109,6 +111,7 @@ impl ErasePlan {
             settings,
             forms: vec![KeyForm { bytes: Bytes::copy_from_slice(key), headers: Vec::new() }],
             unwritable: ends.offline.iter().map(offline).collect(),
+            undecodable: Vec::new(),
         };
         for (index, end) in &ends.found {
             let start = starts.found.get(index).map_or(0, |start| start.offset);
@@ -119,6 +122,14 @@ impl ErasePlan {
         plan.add_replicas(&search);
         plan.expect_waits(client).await;
         Ok(plan)
+    }
+
+    /// Keeps the erasure from being confirmed, because the key at this offset may be the one to erase.
+    pub fn add_undecodable_key(&mut self, partition: i32, offset: i64) {
+        let reason = format!("the key at offset {offset} cannot be decoded, and may be this one (check --registry)");
+        let blocker = Blocker::of_partition(partition, reason);
+        self.expected_blockers.push(blocker.clone());
+        self.undecodable.push(blocker);
     }
 
     /// The records with a value, in all partitions.

@@ -33,6 +33,8 @@ pub(crate) struct Filter<'a> {
     paths: Vec<FieldPath>,
     undecodable: u64,
     not_json: u64,
+    /// Keys that name a schema and could not be decoded, so that `--key` has compared only their bytes.
+    pub(crate) undecodable_keys: u64,
     /// Whether any record has passed `--header`; none before the first record.
     found_headers: Option<bool>,
 }
@@ -47,6 +49,7 @@ impl<'a> Filter<'a> {
             paths: Vec::new(),
             undecodable: 0,
             not_json: 0,
+            undecodable_keys: 0,
             found_headers: None,
         }
     }
@@ -110,7 +113,9 @@ impl<'a> Filter<'a> {
         // A key is printed and counted as a whole, so two of different types must stay apart.
         let header = header(record, KEY_SCHEMA_HEADER);
         let printing = Purpose::Printing { shows_decimals: *decimals };
-        let Decoded::Json(json) = self.decoder.decode(&raw, header, printing).await? else { return Ok(is_stored_key) };
+        let decoded = self.decoder.decode(&raw, header, printing).await?;
+        self.undecodable_keys += u64::from(matches!(decoded, Decoded::Failed(_)));
+        let Decoded::Json(json) = decoded else { return Ok(is_stored_key) };
 
         let has_key =
             is_stored_key || self.decoder.has_form(&raw, header, |json| self.criteria.is_decoded_key(json)).await?;

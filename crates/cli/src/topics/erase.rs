@@ -1,5 +1,7 @@
 //! `topics erase`. Its output never has the key, because it may be kept as the proof of the erasure.
 
+use std::collections::BTreeMap;
+
 use clap::{Args, Parser};
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
@@ -91,12 +93,25 @@ async fn find(client: &Client, arguments: &EraseArguments) -> Result<ErasePlan, 
     let options = ConsumeOptions::try_parse_from(words).map_err(|error| CliError::usage(error.to_string()))?;
     let mut filter = Filter::new(client, &arguments.connection, &options.selection).for_fields(Default::default());
 
+    let mut undecodable: BTreeMap<i32, i64> = BTreeMap::new();
     let select = async |fetched: &FetchedBatch, record: RecordView| -> Result<Option<Vec<RecordHeader>>, CliError> {
-        let Some(mut record) = filter.apply(fetched, record).await? else { return Ok(None) };
+        let (offset, has_value) = (fetched.batch.offset_of(&record).get(), record.value.is_some());
+        let failures = filter.undecodable_keys;
+        let Some(mut record) = filter.apply(fetched, record).await? else {
+            if has_value && filter.undecodable_keys > failures {
+                undecodable.entry(fetched.partition).or_insert(offset);
+            }
+            return Ok(None);
+        };
         record.headers.retain(|header| header.key == KEY_SCHEMA_HEADER);
         Ok(Some(record.headers))
     };
-    ErasePlan::of(client, &arguments.name, arguments.key.as_bytes(), select).await
+    let mut plan = ErasePlan::of(client, &arguments.name, arguments.key.as_bytes(), select).await?;
+
+    for (partition, offset) in undecodable {
+        plan.add_undecodable_key(partition, offset);
+    }
+    Ok(plan)
 }
 
 fn preview(plan: &ErasePlan) -> Preview {
