@@ -1,7 +1,5 @@
 //! `topics erase` confirms an erasure exactly if no replica's segments have a value of the key.
 
-use std::time::Duration;
-
 use stream_admin::AdminError;
 use stream_admin::erase::{ErasePlan, Erasure, blocker_lines, erase};
 use stream_client::{ConfigResource, FetchedBatch};
@@ -50,6 +48,16 @@ async fn assert_completes(cluster: &Cluster) {
     for broker in cluster.brokers() {
         assert_eq!(values(cluster, *broker, 0), ["bob 1"], "broker {broker}");
     }
+}
+
+/// Repeats the command, as an operator would, until nothing blocks it.
+async fn repeat_until_unblocked(cluster: &Cluster) {
+    eventually("nothing blocks the erasure", async || {
+        let erasure = Box::pin(erase_key(cluster)).await;
+        assert_eq!(erasure.written, Vec::<i32>::new(), "a second tombstone would restart the wait");
+        erasure.blockers.is_empty()
+    })
+    .await;
 }
 
 #[test]
@@ -124,7 +132,7 @@ fn the_minimum_compaction_lag_blocks_the_erasure_until_it_has_passed() {
         assert_blocked(&erase_key(&cluster).await, "min.compaction.lag.ms=60000 (1m)");
         assert_eq!(values(&cluster, 1, 0).len(), 3);
 
-        tokio::time::sleep(Duration::from_secs(60)).await;
+        repeat_until_unblocked(&cluster).await;
         assert_completes(&cluster).await;
     });
 }
@@ -150,12 +158,19 @@ fn the_archive_blocks_the_erasure_until_it_has_the_tombstone() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
         let cluster = one_node(&scratch.store("store")).await;
-        cluster.create_topic(TOPIC, &[&[1]], "cleanup.policy=compact hanzo.archive=jsonl").await;
+        cluster.create_topic(TOPIC, &[&[1]], "cleanup.policy=compact").await;
         write_people(&cluster, 0).await;
+
+        // The first round is due at once, so it has to be under way before the tombstone is written. The next waits for a day.
+        let topic = ConfigResource::topic(TOPIC);
+        cluster.alter_config(&topic, "hanzo.archive=jsonl hanzo.archive.interval.ms=86400000").await;
+        let has_object = || scratch.files("store").iter().any(|path| path.to_string_lossy().contains(".jsonl"));
+        eventually("the archive has the values", async || has_object()).await;
 
         assert_blocked(&erase_key(&cluster).await, "until the archive has the tombstone");
 
-        tokio::time::sleep(Duration::from_secs(360)).await;
+        cluster.alter_config(&topic, "hanzo.archive.interval.ms=1000").await;
+        repeat_until_unblocked(&cluster).await;
         assert_completes(&cluster).await;
         let places: Vec<&str> = erase_key(&cluster).await.copies.iter().map(|copy| copy.place).collect();
         assert_eq!(places, ["tombstone", "journal", "backup", "archive", "dead-letters", "mirrors", "set-aside"]);
