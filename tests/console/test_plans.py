@@ -260,12 +260,12 @@ def test_a_form_changes_only_what_was_edited_and_a_reload_shifts_nothing(product
     assert "the newest" in browser.open(f"/topics/{topic}") and browser.text("a.button.danger >> nth=1") == "Delete"
     browser.open("/groups/waited/offsets?to=by&by=3")
     browser.click("main .buttons button")
-    assert "offsets of group waited" in browser.text() and "no longer keep the 3 records" in browser.text()
+    assert "offsets of group waited" in browser.text() and "no longer keep up to 3 records" in browser.text()
     browser.click("main .buttons button")
     browser.reload()
     assert "already confirmed" in browser.text() and committed(production, "waited") == 5
     done = production.run("groups", "reset-offsets", "waited", "--topic", f"{topic}:0", "--to-latest", "--execute")
-    assert "no longer keep the 5 records" in done.stderr, done
+    assert "no longer keep up to 5 records" in done.stderr, done
     assert "no committed offset in 2 partitions" in browser.open("/groups/waited") and "caught up" not in browser.text()
 
 

@@ -146,7 +146,7 @@ def test_a_poison_record_is_found_and_skipped(deployment, protocol, tmp_path):
                     browser.open(path)
                     check_layout(browser, console)
 
-    # Without members the group still stands still, but is not stuck.
+    # Once it has had no member for the threshold, the group still stands still, but is not stuck.
     assert wait_until(deployment, name, lambda row: not row["stuck"])["standstill_seconds"] > 2
     assert notes(deployment) == {}
     assert "this was a preview" in console.shell(f"{skip} 2>&1", tmp_path).stdout
