@@ -99,7 +99,12 @@ impl HoldChange {
         };
         let mut clauses = vec![format!("retention keeps {kept}, and deletes older expired records that are unread")];
         impact.add_fact(format!("topic {topic} keeps {kept}"));
-        for hold in GroupHold::of_topic(client, topic).await {
+        let holds = GroupHold::of_topic(client, topic).await;
+        if holds.is_none() {
+            clauses.push("how much is held now could not be checked".to_owned());
+            impact.add_fact(format!("the holds of topic {topic} are unknown"));
+        }
+        for hold in holds.unwrap_or_default() {
             let what = format!("records of topic {topic} held for group {}", escaped(&hold.group));
             impact.add_count(what, hold.held_records.cast_signed());
             clauses.push(hold.text());
@@ -142,13 +147,14 @@ impl HoldChange {
         notes
     }
 
-    /// The named groups whose offsets the user can see. Adding a group needs Describe on it.
-    pub(crate) async fn visible_groups(&self, client: &Client, topic: &str) -> Vec<&str> {
-        if self.after.groups.is_empty() {
-            return Vec::new();
+    /// The named groups whose offsets the user can see; `None` if that cannot be read. Adding a group needs Describe on it.
+    pub(crate) async fn visible_groups(&self, client: &Client, topic: &str) -> Option<Vec<&str>> {
+        if self.after.groups().all(|group| self.adds(group)) {
+            return Some(self.after.groups().collect());
         }
-        let holds = GroupHold::of_topic(client, topic).await;
-        self.after.groups().filter(|group| self.adds(group) || holds.iter().any(|hold| hold.group == *group)).collect()
+        let holds = GroupHold::of_topic(client, topic).await?;
+        let is_visible = |group: &&str| self.adds(group) || holds.iter().any(|hold| hold.group == *group);
+        Some(self.after.groups().filter(is_visible).collect())
     }
 
     fn adds(&self, group: &str) -> bool {

@@ -42,9 +42,10 @@ impl GroupHold {
         }
     }
 
-    /// The holds that the user may see, as a detail of another message: none if they cannot be read.
-    pub async fn of_topic(client: &Client, topic: &str) -> Vec<GroupHold> {
-        GroupHold::decode_all(client.topic_holds(topic).await).unwrap_or_default()
+    /// The holds that the user may see, of a topic that names groups; `None` if they cannot be read. Apache Kafka has no such topic,
+    /// so a closed connection is a failure here.
+    pub(crate) async fn of_topic(client: &Client, topic: &str) -> Option<Vec<GroupHold>> {
+        serde_json::from_slice(&client.topic_holds(topic).await.ok()?).ok()
     }
 
     /// Whether the topic's retention waits for the group.

@@ -46,6 +46,8 @@ pub struct LossEstimate {
     pub lacks_sizes: bool,
     /// Whether the committed offsets of groups could not be read.
     pub lacks_groups: bool,
+    /// Whether the groups that retention waits for could not be read; what they keep is counted as lost then.
+    pub lacks_holds: bool,
     /// Whether ACLs may hide groups from the user.
     pub may_hide_groups: bool,
     /// Groups with committed offsets in the topic.
@@ -111,7 +113,10 @@ impl LossEstimate {
             format!("the records of partition{plural} {list} could not be counted: {reason}")
         });
         let sizes = self.lacks_sizes.then(|| "partition sizes are unknown, so every record is counted".to_owned());
-        uncounted.chain(sizes).chain(self.groups_caveat().map(str::to_owned)).collect()
+        let holds = (self.lacks_holds && self.is_loss()).then(|| {
+            "the groups that retention waits for could not be checked, so what they keep is counted too".to_owned()
+        });
+        uncounted.chain(sizes).chain(holds).chain(self.groups_caveat().map(str::to_owned)).collect()
     }
 
     /// Why groups that have not read the lost records may be missing.
@@ -184,9 +189,11 @@ impl LossCounter<'_> {
         let after = if is_stricter { after } else { Retention::default() };
         // Compaction can delete any record that has a newer one with the same key.
         let (after, holders) = match after.compacts && !before.compacts {
-            true => (Retention::NOTHING, Vec::new()),
+            true => (Retention::NOTHING, Some(Vec::new())),
             false => (after, hold.visible_groups(self.client, &topic.name).await),
         };
+        estimate.lacks_holds = is_stricter && holders.is_none();
+        let holders = holders.unwrap_or_default();
         let mut logs = self.logs(topic, after, &mut estimate).await?;
         let is_unsized = |log: &Log| log.size_bytes.is_none() && log.end > log.start;
         estimate.lacks_sizes = after.bytes.is_some_and(|limit| limit > 0) && logs.values().any(is_unsized);
@@ -233,7 +240,7 @@ impl LossCounter<'_> {
     }
 
     /// ListGroups leaves out without a word what the user may not describe.
-    async fn sees_all_groups(&mut self) -> bool {
+    pub(crate) async fn sees_all_groups(&mut self) -> bool {
         if self.sees_all_groups.is_none() {
             let may_describe =
                 Box::pin(timeout(DETAILS_WAIT_MAX, self.client.may_on_cluster(Operation::Describe))).await;
@@ -253,10 +260,10 @@ impl LossCounter<'_> {
         }
     }
 
-    /// The groups that have a position in the topic; none if they cannot be listed.
-    pub(crate) async fn groups_of(&mut self, topic: &str) -> Vec<String> {
-        let committed = self.committed().await.and_then(|all| all.get(topic));
-        committed.into_iter().flatten().map(|(group, ..)| group.clone()).collect()
+    /// The groups that have a position in the topic; `None` if their offsets cannot be read.
+    pub(crate) async fn groups_of(&mut self, topic: &str) -> Option<Vec<String>> {
+        let committed = self.committed().await?.get(topic);
+        Some(committed.into_iter().flatten().map(|(group, ..)| group.clone()).collect())
     }
 
     async fn logs(
@@ -474,6 +481,15 @@ mod tests {
 
         estimate.loss.records = 2;
         assert!(estimate.caveats()[0].starts_with("whether groups have read these records could not be checked"));
+    }
+
+    #[test]
+    fn holds_that_could_not_be_checked_are_a_caveat_of_a_loss() {
+        let mut estimate = LossEstimate { lacks_holds: true, ..LossEstimate::default() };
+        assert!(estimate.caveats().is_empty());
+
+        estimate.loss.records = 2;
+        assert!(estimate.caveats()[0].starts_with("the groups that retention waits for could not be checked"));
     }
 
     #[test]

@@ -57,6 +57,8 @@ pub struct Plan {
     share_groups: BTreeMap<String, BTreeSet<String>>,
     /// The other groups that consume those topics, as far as the user may see them.
     other_groups: BTreeSet<String>,
+    /// Why some of them may be missing.
+    unchecked_groups: Option<&'static str>,
 }
 
 /// Which letters are due.
@@ -140,11 +142,22 @@ impl Plan {
         plan.forecast.flush(client).await;
         bar.finish_and_clear();
 
-        let mut counter = LossCounter::new(client);
-        for (topic, own) in &plan.share_groups {
-            plan.other_groups.extend(counter.groups_of(topic).await.into_iter().filter(|group| !own.contains(group)));
-        }
+        Box::pin(plan.add_other_groups(client)).await;
         Ok(plan)
+    }
+
+    async fn add_other_groups(&mut self, client: &Client) {
+        let mut counter = LossCounter::new(client);
+        for (topic, own) in &self.share_groups {
+            let Some(groups) = counter.groups_of(topic).await else {
+                self.unchecked_groups = Some("a coordinator refused, or did not respond in time");
+                return;
+            };
+            self.other_groups.extend(groups.into_iter().filter(|group| !own.contains(group)));
+        }
+        if !self.share_groups.is_empty() && !counter.sees_all_groups().await {
+            self.unchecked_groups = Some("listing all needs Describe on the cluster");
+        }
     }
 
     /// Adds what interrupted replays may have stored, whatever its reason and time: a batch cannot be resumed in part.
@@ -268,6 +281,9 @@ impl Plan {
             let names: Vec<String> = self.other_groups.iter().map(|group| escaped(group)).collect();
             let others = if names.is_empty() { String::new() } else { format!(", also {}", names.join(", ")) };
             notes += &format!("every group that consumes the target topics gets these records again{others}\n");
+        }
+        if let Some(reason) = self.unchecked_groups {
+            notes += &format!("not all of those groups could be checked: {reason}\n");
         }
         if self.duplicates > 0 {
             notes += &format!("{} skipped: duplicates\n", letters(self.duplicates));

@@ -298,6 +298,7 @@ pub(super) fn missing(topic: &str, estimate: &LossEstimate) -> Vec<Missing> {
             "Partition sizes are missing, so every record is counted; they need Describe on the cluster.",
         ),
         (estimate.lacks_groups, "Consumer groups are missing: a coordinator refused, or did not respond."),
+        (estimate.lacks_holds, "The groups that retention waits for are missing, so what they keep is counted too."),
         (
             estimate.may_hide_groups && !estimate.lacks_groups,
             "Groups that you may not describe are missing; listing all needs Describe on the cluster.",
