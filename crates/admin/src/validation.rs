@@ -21,15 +21,29 @@ pub struct MissingSchema {
     pub is_certain: bool,
 }
 
-/// The subject that a topic with this configuration validates with after `changes`; `None` if they change nothing about that.
-pub fn subject_after(topic: &str, entries: &[ConfigEntry], changes: &[ConfigChange]) -> Option<String> {
-    if !changes_validation(changes) {
-        return None;
+/// The subject that a topic validates with after `changes`; `None` if they change nothing about that. `entries` is its
+/// configuration, and is empty if that could not be read.
+///
+/// # Errors
+/// A clause for the user, if the subject depends on a configuration that could not be read.
+pub fn subject_after(topic: &str, entries: &[ConfigEntry], changes: &[ConfigChange]) -> Result<Option<String>, String> {
+    let change_of = |key: &str| changes.iter().rfind(|change| change.name == key);
+    let turns_off =
+        change_of(VALIDATION_KEY).is_some_and(|change| change.value.as_ref().is_none_or(|mode| mode == "off"));
+    if !changes_validation(changes) || turns_off {
+        return Ok(None);
     }
-    subject_of(topic, |key| match changes.iter().rfind(|change| change.name == key) {
+    if entries.is_empty() && (change_of(VALIDATION_KEY).is_none() || change_of(SUBJECT_KEY).is_none()) {
+        return Err(format!(
+            "whether topic {topic} has a schema to validate with could not be checked, because its configuration was not \
+             read; without one, validation rejects all records"
+        ));
+    }
+
+    Ok(subject_of(topic, |key| match change_of(key) {
         Some(change) => change.value.clone(),
         None => entries.iter().find(|entry| entry.name == key)?.value.clone(),
-    })
+    }))
 }
 
 /// Whether [`subject_after`] can have a result.
@@ -87,4 +101,29 @@ fn subject_of(topic: &str, value: impl Fn(&str) -> Option<String>) -> Option<Str
     }
     let subject = value(SUBJECT_KEY).filter(|subject| !subject.is_empty());
     Some(subject.as_deref().unwrap_or("{topic}-value").replace("{topic}", topic))
+}
+
+#[cfg(test)]
+mod tests {
+    use stream_client::ConfigOperation;
+
+    use super::*;
+
+    #[test]
+    fn the_subject_is_not_guessed_without_the_configuration() {
+        let set = |name: &str, value: &str| ConfigChange {
+            name: name.to_owned(),
+            operation: ConfigOperation::Set,
+            value: Some(value.to_owned()),
+        };
+        let after = |changes: &[ConfigChange]| subject_after("orders", &[], changes).ok();
+
+        assert_eq!(after(&[set(VALIDATION_KEY, "reject")]), None);
+        assert_eq!(after(&[set(SUBJECT_KEY, "events")]), None);
+        assert_eq!(after(&[set(VALIDATION_KEY, "off")]), Some(None));
+        assert_eq!(
+            after(&[set(VALIDATION_KEY, "reject"), set(SUBJECT_KEY, "events")]),
+            Some(Some("events".to_owned()))
+        );
+    }
 }

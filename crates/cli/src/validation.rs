@@ -9,7 +9,10 @@ pub(crate) async fn warn_after_changes(client: &Client, resource: &ConfigResourc
         return;
     }
     let entries = client.describe_configs(resource, false).await.unwrap_or_default();
-    warn_of_missing_schema(client, &resource.name, subject_after(&resource.name, &entries, changes)).await;
+    match subject_after(&resource.name, &entries, changes) {
+        Ok(subject) => warn_of_missing_schema(client, &resource.name, subject).await,
+        Err(unchecked) => eprintln!("hanzo-stream: warning: {unchecked}"),
+    }
 }
 
 /// `subject` is `None` for a topic that does not validate.

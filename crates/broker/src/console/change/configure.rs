@@ -8,11 +8,11 @@ use stream_admin::retention::{ConfigLevel, Retention, disables_tiering, effectiv
 use stream_admin::units::tiny_retention_warning;
 use stream_admin::validation::subject_after;
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
-use stream_console::{Effect, Refused};
+use stream_console::{Effect, Missing, Refused};
 use stream_security::acl::{Operation, ResourceType};
 
 use super::topics::{add_schema_check, deletion_warning, hold_notes, lost, missing, uncountable};
-use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, run, settings, shown, try_run};
+use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, run, sentence, settings, shown, try_run};
 
 pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: bool) -> Result<Effect, Refused> {
     authorize(pages, Operation::AlterConfigs, ResourceType::Topic, topic)?;
@@ -53,7 +53,10 @@ pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: 
         effect.is_api_exempt = effect.warnings.is_empty();
         effect.warnings.push("Turning tiering off deletes the records that are only in the object store.".to_owned());
     }
-    add_schema_check(pages, topic, subject_after(topic, &entries, &changes), &mut effect);
+    match subject_after(topic, &entries, &changes) {
+        Ok(subject) => add_schema_check(pages, topic, subject, &mut effect),
+        Err(unchecked) => effect.missing.push(Missing { broker: None, what: sentence(&unchecked) }),
+    }
     if executes {
         run(client.alter_configs(&resource, &changes, false))?;
     }
