@@ -142,7 +142,7 @@ mod tests {
     use crate::yaml::parse;
 
     fn check(naming: &str, topics: &[(&str, bool)], groups: &[(&str, bool)]) {
-        let policy = NamingPolicy::parse(&parse(naming).unwrap()).unwrap();
+        let policy = NamingPolicy::parse(&parse(0, naming).unwrap()).unwrap();
         for (name, fits) in topics {
             assert_eq!(policy.check_topic(name).is_ok(), *fits, "{naming}: topic {name}");
         }
@@ -175,7 +175,7 @@ mod tests {
             "{groups: '(a{1000}){1000}{1000}'}",
             "{forbidden_prefixes: ['']}",
         ] {
-            assert!(NamingPolicy::parse(&parse(naming).unwrap()).is_err(), "{naming}");
+            assert!(NamingPolicy::parse(&parse(0, naming).unwrap()).is_err(), "{naming}");
         }
     }
 }
