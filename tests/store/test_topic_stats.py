@@ -222,6 +222,23 @@ def test_read_on_the_topic_is_all_that_it_needs(production, topic_name):
     assert json.loads(production.run("topics", "stats", topic, "-o", "json", user=user).stdout)["unreplayed_dead_letters"] is None
 
 
+def test_dead_letters_are_unknown_while_their_topic_is(production, topic_name):
+    user, letters = production.new_user(), production.create_topic(topic_name())
+    topic = production.create_topic(f"{letters}-source", config={"hanzo.dead.letter.topic": letters})
+    for name in (topic, letters, "dead_letter"):
+        production.allow(user, "--topic", name, "--operation", "Read")
+
+    def report() -> dict:
+        return json.loads(production.run("topics", "stats", topic, "-o", "json", user=user).stdout)
+
+    unknown = report()
+    assert unknown["unreplayed_dead_letters"] is None
+    assert any("which dead-letter topic it has" in note for note in unknown["notes"])
+
+    production.allow(user, "--topic", topic, "--operation", "DescribeConfigs")
+    assert report()["unreplayed_dead_letters"] == 0
+
+
 def test_avro_decimals_and_protobuf_integers_are_summed_exactly(node, topic_name):
     money = {"type": "bytes", "logicalType": "decimal", "precision": 40, "scale": 2}
     fields = [{"name": "org", "type": "string"}, {"name": "amount", "type": ["null", money]}]

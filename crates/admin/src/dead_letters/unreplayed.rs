@@ -41,18 +41,25 @@ pub struct Unreplayed {
 impl Unreplayed {
     /// Never fails: a user who may not read dead letters still gets the figures of the topic.
     pub async fn of(client: &Client, source: SourceRange<'_>) -> Unreplayed {
-        let counted = Box::pin(count(client, source)).await;
-        let note = match &counted {
-            Ok(0) => None,
-            Ok(count) => Some(format!(
+        let count = match Box::pin(count(client, source)).await {
+            Ok(count) => count,
+            Err(error) => return Unreplayed::unknown(&error.to_string()),
+        };
+
+        let note = (count > 0).then(|| {
+            format!(
                 "{} of this range, acknowledged and not replayed, so not included; see hanzo-stream dead-letters list \
                  --topic={}",
-                letters(*count),
+                letters(count),
                 quoted(source.topic)
-            )),
-            Err(error) => Some(format!("dead letters were not counted: {error}")),
-        };
-        Unreplayed { count: counted.ok(), note }
+            )
+        });
+        Unreplayed { count: Some(count), note }
+    }
+
+    /// No count, and a note with the reason.
+    pub fn unknown(reason: &str) -> Unreplayed {
+        Unreplayed { count: None, note: Some(format!("dead letters were not counted: {reason}")) }
     }
 }
 

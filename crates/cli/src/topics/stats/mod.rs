@@ -120,13 +120,17 @@ pub(crate) async fn run(mut arguments: StatsArguments) -> Result<(), CliError> {
     filter.report(stats.total.records, "counted without their fields");
 
     // Read on the topic is all that the figures need, and it does not include DescribeConfigs.
-    let configs = client.describe_configs(&ConfigResource::topic(name), false).await.unwrap_or_default();
-    let policy = configs.iter().find(|config| config.name == "cleanup.policy");
+    let configs = client.describe_configs(&ConfigResource::topic(name), false).await;
+    let policy = configs.iter().flatten().find(|config| config.name == "cleanup.policy");
     let is_compacted = policy.and_then(|config| config.value.as_ref()).is_some_and(|value| value.contains("compact"));
 
-    let source =
-        SourceRange { topic: name, configs: &configs, partitions: &selection.partition, times: selection.times };
-    let dead_letters = Unreplayed::of(&client, source).await;
+    let dead_letters = match &configs {
+        Ok(configs) => {
+            let source = SourceRange { topic: name, configs, partitions: &selection.partition, times: selection.times };
+            Unreplayed::of(&client, source).await
+        }
+        Err(error) => Unreplayed::unknown(&format!("reading which dead-letter topic it has: {error}")),
+    };
 
     let ranking = groups.into_ranking(arguments.top(), arguments.sort).tried(spilling)?;
     Report { arguments: &arguments, stats: &stats, ranking, is_compacted, dead_letters }.print()?;
