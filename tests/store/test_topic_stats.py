@@ -178,6 +178,18 @@ def test_at_says_when_the_log_no_longer_reaches_back_to_it(node, topic_name):
     assert stats(node, topic, "--at", "2026-03-02")["notes"] == []
 
 
+@pytest.mark.parametrize(("spacing_ms", "status"), [(1, 6), (12 * HOUR_MS, 0)], ids=["late", "steady"])
+def test_a_late_first_record_does_not_hide_a_cut(node, topic_name, spacing_ms, status):
+    topic = node.create_topic(topic_name(), config=KEPT)
+    send(node, topic, ["deleted"], timestamp=MIDNIGHT if status else MIDNIGHT - DAY_MS)
+    node.command("topics", "purge", topic, "--yes")
+    times = [MIDNIGHT - 1] + [MIDNIGHT + 12 * HOUR_MS + index * spacing_ms for index in range(150)]
+    send(node, topic, [{"value": "kept", "timestamp": timestamp} for timestamp in times])
+
+    done = node.run("topics", "stats", topic, *DAY)
+    assert done.returncode == status, done.stdout + done.stderr
+
+
 def test_a_compacted_topic_says_that_old_versions_count(node, topic_name):
     topic = node.create_topic(topic_name(), config={"cleanup.policy": "compact"})
 

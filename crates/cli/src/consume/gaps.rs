@@ -8,10 +8,12 @@ use stream_client::{Client, OffsetSpec, ResourceType, wall_millis};
 
 use super::selection::Selection;
 use super::start::Partition;
-use crate::error::CliError;
+use crate::error::{CliError, Tried};
 
 /// Gaps that a note names.
 const NAMED_MAX: usize = 5;
+/// The records before a range count as late ones if this many times as many follow them. See [`begins_late`].
+const LATE_RATIO: i64 = 100;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Gap {
@@ -50,20 +52,31 @@ impl Gaps {
 
         // A log reaches back to a time if its first record is older. An empty one has no such evidence.
         let mut begins_later = BTreeSet::new();
+        let mut late = BTreeSet::new();
         if let Some(time) = time {
             let shortened: Vec<Partition> = log_starts.keys().cloned().collect();
             let first = offsets(client, &shortened, OffsetSpec::At(0)).await?;
             let first_at_time = offsets(client, &shortened, OffsetSpec::At(time.max(0))).await?;
             begins_later.extend(shortened.into_iter().filter(|name| first.get(name) == first_at_time.get(name)));
+
+            if let Some(since) = times.since {
+                let older: Vec<Partition> =
+                    first.keys().filter(|name| !begins_later.contains(*name)).cloned().collect();
+                for some in older.chunk_by(|left, right| left.0 == right.0) {
+                    late.extend(Box::pin(begins_late(client, some, &first, since)).await?);
+                }
+            }
         }
 
         let beginning_later = begins_later.len();
         if let Some(since) = times.since {
-            let retaining = topics_that_retain(client, &begins_later, since).await;
+            let retaining = topics_that_retain(client, &(&begins_later | &late), since).await;
             begins_later.retain(|(topic, _)| !retaining.contains(topic));
+            late.retain(|(topic, _)| !retaining.contains(topic));
         }
         let idle_partitions = beginning_later - begins_later.len();
 
+        begins_later.append(&mut late);
         log_starts.retain(|name, log_start| begins_later.contains(name) || *log_start >= selection.end_offset());
         let missing = log_starts.into_iter().map(|(partition, log_start)| Gap { partition, offsets: 0..log_start });
         Ok(Gaps { missing: missing.collect(), single_offsets: 0, idle_partitions })
@@ -115,6 +128,39 @@ impl Gaps {
         }
         places.join(", ")
     }
+}
+
+/// The partitions, all of one topic, whose records from before `since` look late, and so do not show that the log reaches
+/// back to it. Such a log has no record in the first part of the range, and in an equally long time after that far more
+/// than before the range. Steady traffic, however sparse, has about one there.
+async fn begins_late(
+    client: &Client,
+    partitions: &[Partition],
+    first: &BTreeMap<Partition, i64>,
+    since: i64,
+) -> Result<Vec<Partition>, CliError> {
+    let Some((topic, _)) = partitions.first() else { return Ok(Vec::new()) };
+    let tried = || format!("looking up offsets of topic '{topic}'");
+
+    let wanted: Vec<_> = partitions.iter().map(|(_, index)| (*index, OffsetSpec::At(since))).collect();
+    let mut in_range = client.list_offsets(topic, &wanted).await.tried(tried)?;
+    in_range.retain(|_, found| found.offset >= 0 && found.timestamp > since);
+    if in_range.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let as_long_after = |time: i64| OffsetSpec::At(time.saturating_add(time.saturating_sub(since)));
+    let wanted: Vec<_> = in_range.iter().map(|(index, found)| (*index, as_long_after(found.timestamp))).collect();
+    let after = client.list_offsets(topic, &wanted).await.tried(tried)?;
+    let ends = offsets(client, partitions, OffsetSpec::Latest).await?;
+
+    let is_late = |name: &Partition| {
+        let start = in_range.get(&name.1)?.offset;
+        let end = after.get(&name.1).map(|found| found.offset).filter(|offset| *offset >= 0);
+        let end = end.or(ends.get(name).copied())?;
+        Some((end - start) / LATE_RATIO >= start - first.get(name)?)
+    };
+    Ok(partitions.iter().filter(|name| is_late(name) == Some(true)).cloned().collect())
 }
 
 /// The topics whose retention deletes no record from `since` on. A configuration that cannot be read is no evidence.
