@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use serde_json::{Number, Value};
+
+use crate::exact_number::ExactNumber;
 
 /// JSON paths and the Avro encoder hand out references into a [`Value`], so a number is identified by its address. The tree is on the
 /// heap and never changes, which keeps those addresses valid when this struct moves.
@@ -39,6 +41,20 @@ impl ExactJson {
     /// The texts of all numbers, in no particular order.
     pub(crate) fn literals(&self) -> impl Iterator<Item = &str> {
         self.literals.values().map(String::as_str)
+    }
+
+    /// A copy of a field within [`ExactJson::root`], with integers in place of numbers such as `1.0` and `1e18`.
+    pub(crate) fn with_integers(&self, field: &Value) -> Value {
+        match field {
+            Value::Array(items) => items.iter().map(|item| self.with_integers(item)).collect(),
+            Value::Object(members) => members.iter().map(|(name, it)| (name.clone(), self.with_integers(it))).collect(),
+            // As an integer, it would lose its sign.
+            _ if field.as_f64().is_some_and(|number| number.to_bits() == (-0.0_f64).to_bits()) => field.clone(),
+            _ => {
+                let integer = self.literal(field).and_then(|literal| ExactNumber::parse(literal)?.to_integer());
+                integer.and_then(Number::from_i128).map_or_else(|| field.clone(), Value::Number)
+            }
+        }
     }
 
     /// A field within [`ExactJson::root`] as JSON text.

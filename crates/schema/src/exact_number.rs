@@ -35,6 +35,13 @@ impl ExactNumber {
         })
     }
 
+    /// None if it has a fraction, or more digits than 64 bits can hold.
+    pub(crate) fn to_integer(&self) -> Option<i128> {
+        let width = usize::try_from(self.point).ok().filter(|width| (self.digits.len()..=20).contains(width))?;
+        let magnitude: i128 = format!("0{:0<width$}", self.digits).parse().ok()?;
+        Some(if self.is_negative { -magnitude } else { magnitude })
+    }
+
     pub(crate) fn compare(&self, other: &ExactNumber) -> Ordering {
         match (self.is_negative, other.is_negative) {
             (false, false) => self.magnitude().cmp(&other.magnitude()),

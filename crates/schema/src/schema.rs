@@ -97,11 +97,7 @@ impl Schema {
         dependencies: &[Dependency],
         is_new: bool,
     ) -> Result<Schema, SchemaError> {
-        let lengths = dependencies.iter().map(|dependency| dependency.name.len() + dependency.text.len());
-        let bytes = text.len() + lengths.sum::<usize>();
-        if bytes > SCHEMA_BYTES_MAX {
-            return Err(SchemaError::Bytes { bytes });
-        }
+        check_bytes(text, dependencies)?;
         let parts = match schema_type {
             SchemaType::Avro => Parts::Avro(AvroSchema::parse(text, dependencies, is_new)?),
             SchemaType::Json => Parts::Json(JsonSchema::parse(text, dependencies)?),
@@ -145,6 +141,21 @@ impl Schema {
     #[must_use]
     pub fn serialized(&self) -> Option<String> {
         if let Parts::Protobuf(schema) = &self.parts { Some(schema.serialized()) } else { None }
+    }
+
+    /// Protobuf only: the file without extensions and custom options.
+    pub(crate) fn without_extensions(&self) -> Option<String> {
+        if let Parts::Protobuf(schema) = &self.parts { Some(schema.without_extensions()) } else { None }
+    }
+
+    /// Checks that every `$ref` of a JSON Schema has a dependency of its own spelling. [`parse`](Schema::parse) does without that for one
+    /// that is unused, or that reaches a dependency by another spelling.
+    ///
+    /// # Errors
+    /// The first that has none, or what is wrong with the texts.
+    pub fn check_reference_names(text: &str, dependencies: &[Dependency]) -> Result<(), SchemaError> {
+        check_bytes(text, dependencies)?;
+        JsonSchema::check_reference_names(text, dependencies)
     }
 
     /// Whether everything that was written with `older` can be read with this one. "BACKWARD" asks the new schema
@@ -191,6 +202,13 @@ impl Schema {
             Parts::Protobuf(schema) => schema.outline(),
         }
     }
+}
+
+/// Refuses a schema that is too long together with its dependencies.
+pub(crate) fn check_bytes(text: &str, dependencies: &[Dependency]) -> Result<(), SchemaError> {
+    let lengths = dependencies.iter().map(|dependency| dependency.name.len() + dependency.text.len());
+    let bytes = text.len() + lengths.sum::<usize>();
+    if bytes > SCHEMA_BYTES_MAX { Err(SchemaError::Bytes { bytes }) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -151,10 +151,7 @@ impl Validator {
         let encoded = match &self.compiled {
             Compiled::Avro(schema) => schema.encode(json)?,
             Compiled::Json(_) => without_warnings(json.as_bytes().to_vec()),
-            Compiled::Protobuf(schema) => {
-                let value = serde_json::from_str(json).map_err(|error| Violation::invalid_json(&error))?;
-                without_warnings(schema.encode(value, message_type)?)
-            }
+            Compiled::Protobuf(schema) => without_warnings(schema.encode(json, message_type)?),
         };
         self.check(&encoded.payload).err().into_iter().flatten().next().map_or(Ok(encoded), Err)
     }

@@ -27,11 +27,14 @@ fn fits(schema: &AvroSchema, type_id: TypeId, value: &Document, depth: usize) ->
         (Type::Null, Document::Null)
         | (Type::Boolean, Document::Bool(_))
         | (Type::Float | Type::Double, Document::Number(_))
-        | (Type::String | Type::Bytes | Type::Fixed { .. }, Document::Text(_)) => true,
-        (Type::Float | Type::Double, Document::Text(word)) => matches!(word.as_str(), "NaN" | "Infinity" | "-Infinity"),
+        | (Type::String | Type::Bytes | Type::Fixed { .. }, Document::Text(_))
+        // Java's library does not look for the symbol.
+        | (Type::Enum { .. }, Document::Text(_)) => true,
+        (Type::Float | Type::Double, Document::Text(word)) => {
+            matches!(word.as_str(), "NaN" | "Infinity" | "-Infinity") || word.parse().is_ok_and(f64::is_finite)
+        }
         (Type::Int, Document::Number(digits)) => digits.parse::<i32>().is_ok(),
         (Type::Long, Document::Number(digits)) => digits.parse::<i64>().is_ok(),
-        (Type::Enum { symbols, .. }, Document::Text(symbol)) => symbols.contains(symbol),
         (Type::Array(items), Document::List(values)) => {
             values.iter().all(|value| fits(schema, *items, value, depth + 1))
         }

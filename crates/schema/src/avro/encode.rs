@@ -29,7 +29,15 @@ impl AvroSchema {
     pub(crate) fn encode(&self, text: &str) -> Result<Encoded, Violation> {
         let json = self.parse_value(text).map_err(|error| Violation::invalid_json(&error))?;
 
-        let mut encoder = Encoder::new(self, &json);
+        // An integer such as `1.0` is taken only where the value has no other reading: a union must not change its branch for it.
+        self.encode_with(Encoder::new(self, &json)).or_else(|violation| {
+            let Ok(json) = ExactJson::parse(text) else { return Err(violation) };
+            self.encode_with(Encoder { takes_whole_floats: true, ..Encoder::new(self, &json) })
+        })
+    }
+
+    fn encode_with(&self, mut encoder: Encoder<'_>) -> Result<Encoded, Violation> {
+        let json = encoder.json;
         let written = if matches!(self.get(self.root), Type::Bytes) {
             // Serializers write top-level bytes without their length.
             encoder.bytes(self.root, json.root()).map(|bytes| encoder.out = bytes)
@@ -54,6 +62,8 @@ pub(super) struct Encoder<'a> {
     steps: usize,
     /// Defaults spell bytes as characters U+0000 to U+00FF.
     pub(super) in_default: bool,
+    /// Whether `1.0` and `1e3` are integers.
+    takes_whole_floats: bool,
     /// Whether it only finds out if a value fits a branch. What it writes meanwhile is discarded.
     in_trial: bool,
     /// Whether a value fits a union, by the union and the value's address.
@@ -70,6 +80,7 @@ impl<'a> Encoder<'a> {
             path: Vec::new(),
             steps: 0,
             in_default: false,
+            takes_whole_floats: false,
             in_trial: false,
             tried: HashMap::new(),
         }
@@ -101,8 +112,18 @@ impl<'a> Encoder<'a> {
         match (of, value) {
             (Type::Null, Value::Null) => {}
             (Type::Boolean, Value::Bool(value)) => self.out.push(u8::from(*value)),
-            (Type::Int, _) => self.long(value.as_i64().filter(|int| i32::try_from(*int).is_ok()).ok_or_else(wrong)?),
-            (Type::Long, _) => self.long(value.as_i64().ok_or_else(wrong)?),
+            (Type::Int, _) => {
+                self.long(self.integer(value).filter(|int| i32::try_from(*int).is_ok()).ok_or_else(wrong)?)
+            }
+            (Type::Long, _) => self.long(self.integer(value).ok_or_else(wrong)?),
+            // Not in a union, where a default such as "1" belongs to a string.
+            (Type::Float | Type::Double, Value::String(text)) if self.in_default && !self.in_trial => {
+                let number: f64 = text.parse().map_err(|_| wrong())?;
+                match of {
+                    Type::Float => self.out.extend((number as f32).to_le_bytes()),
+                    _ => self.out.extend(number.to_le_bytes()),
+                }
+            }
             (Type::Float, _) => self.out.extend(float(value).ok_or_else(wrong)?.to_le_bytes()),
             (Type::Double, _) => self.out.extend(number(value).ok_or_else(wrong)?.to_le_bytes()),
             (Type::String, Value::String(text)) => self.sized(text.as_bytes()),
@@ -146,6 +167,13 @@ impl<'a> Encoder<'a> {
             _ => return Err(wrong()),
         }
         Ok(())
+    }
+
+    fn integer(&self, value: &Value) -> Option<i64> {
+        if value.is_f64() && self.takes_whole_floats {
+            return ExactNumber::parse(self.json.literal(value)?)?.to_integer()?.try_into().ok();
+        }
+        value.as_i64()
     }
 
     fn violation(&self, message: String) -> Violation {

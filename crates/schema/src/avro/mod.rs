@@ -5,7 +5,9 @@ mod compatibility;
 mod datum;
 mod decimal;
 mod defaults;
+mod definitions;
 mod encode;
+mod identity;
 mod names;
 mod outline;
 mod parse;
@@ -94,6 +96,11 @@ impl AvroSchema {
 
     pub(crate) fn normalized(&self) -> String {
         parse::normalized(&self.document).print()
+    }
+
+    /// A text that is equal for the schemas that Java's library reads alike. It covers only the types that the schema defines itself.
+    pub(crate) fn identity(&self) -> String {
+        identity::essence(&self.document, "", identity::Detail::All).to_string()
     }
 
     pub(crate) fn has_decimals(&self) -> bool {

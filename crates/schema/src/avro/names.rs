@@ -30,7 +30,7 @@ pub(super) struct Names {
 impl Names {
     pub(super) fn define(&mut self, full: &str, type_id: TypeId, path: &str) -> Result<(), SchemaError> {
         if self.known.insert(full.to_owned(), type_id).is_some() {
-            let problem = format!("{full} is defined twice; the second time its name is enough");
+            let problem = format!("{full} is defined twice, and differently; rename one, or use only its name");
             return Err(SchemaError::part(path, problem));
         }
         Ok(())
@@ -62,11 +62,20 @@ pub(super) fn defined(document: &Document, namespace: &str, path: &str) -> Resul
     if full.len() > NAME_BYTES_MAX {
         return Err(SchemaError::Names);
     }
-    if PRIMITIVES.iter().any(|(primitive, _)| *primitive == full) {
+    if is_primitive(&full) {
         return Err(SchemaError::part(path, format!("{full} is the name of an Avro type; choose another")));
     }
     let namespace = full.rsplit_once('.').map_or("", |(namespace, _)| namespace).to_owned();
     Ok((full, namespace))
+}
+
+pub(super) fn is_primitive(name: &str) -> bool {
+    PRIMITIVES.iter().any(|(primitive, _)| *primitive == name)
+}
+
+/// Whether a type of this kind has a name of its own.
+pub(super) fn is_definition(kind: &str) -> bool {
+    matches!(kind, "record" | "error" | "enum" | "fixed")
 }
 
 pub(super) fn is_name(name: &str) -> bool {

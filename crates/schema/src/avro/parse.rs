@@ -8,11 +8,12 @@ use stream_types::limits::SCHEMA_NODES_MAX;
 
 use super::comments::parse_with_comments;
 use super::decimal::DecimalType;
-use super::names::{Names, PRIMITIVES, defined, is_name, not_a_name, qualified};
+use super::definitions::Definitions;
+use super::names::{Names, PRIMITIVES, defined, is_name, is_primitive, not_a_name, qualified};
 use super::{AvroSchema, Field, Named, Type, TypeId, defaults};
 use crate::document::Document;
 use crate::error::SchemaError;
-use crate::schema::Dependency;
+use crate::schema::{Dependency, check_bytes};
 use crate::text::below;
 
 type Entries = Vec<(String, Document)>;
@@ -35,42 +36,51 @@ const KNOWN: &[&str] = &[
 impl AvroSchema {
     /// With `is_new`, names must be valid and defaults must fit their types: registries did not always check that.
     pub(crate) fn parse(text: &str, dependencies: &[Dependency], is_new: bool) -> Result<AvroSchema, SchemaError> {
-        let mut parser = Parser {
-            types: Vec::new(),
-            decimals: BTreeMap::new(),
-            names: Names::default(),
-            references: Vec::new(),
-            defaults: Vec::new(),
-            checks_names: false,
-        };
-        for dependency in dependencies {
-            parse_with_comments(&dependency.text)
+        let documents = read_dependencies(dependencies)?;
+        let document = read(text)?;
+
+        let mut definitions = Definitions::default();
+        let mut parser = Parser::default();
+        for (dependency, document) in dependencies.iter().zip(&documents) {
+            definitions.add(document);
+            definitions
+                .arrange(document)
                 .and_then(|document| parser.parse(&document, "", ""))
                 .map_err(|error| error.within(&dependency.name))?;
             parser.defaults.clear();
             parser.references.push(dependency.name.clone());
         }
+
+        definitions.add(&document);
         parser.checks_names = is_new;
-        let document = match text.trim() {
-            // Java's library reads the name of a type without quotes.
-            word if PRIMITIVES.iter().any(|(name, _)| *name == word) => Document::Text(word.to_owned()),
-            _ => parse_with_comments(text)?,
-        };
-        let (root, document) = parser.parse(&document, "", "")?;
-        let defaults = std::mem::take(&mut parser.defaults);
-        let schema = AvroSchema {
-            types: Arc::new(parser.types),
-            root,
-            decimals: Arc::new(parser.decimals),
-            document: Arc::new(document),
-        };
-        for (path, type_id, value) in defaults.iter().filter(|_| is_new) {
-            defaults::check(&schema, *type_id, value).map_err(|problem| SchemaError::part(path, problem))?;
-        }
-        Ok(schema)
+        parser.finish(&definitions.arrange(&document)?)
+    }
+
+    /// A stored schema with the types that it uses from its dependencies written out, as generated classes have it.
+    pub(crate) fn resolved(text: &str, dependencies: &[Dependency]) -> Result<AvroSchema, SchemaError> {
+        check_bytes(text, dependencies)?;
+        let documents = read_dependencies(dependencies)?;
+        let document = read(text)?;
+
+        let mut definitions = Definitions::default();
+        documents.iter().chain([&document]).for_each(|document| definitions.add(document));
+        Parser::default().finish(&definitions.arrange(&document)?)
     }
 }
 
+fn read(text: &str) -> Result<Document, SchemaError> {
+    // Java's library reads the name of a type without quotes.
+    if is_primitive(text.trim()) { Ok(Document::Text(text.trim().to_owned())) } else { parse_with_comments(text) }
+}
+
+fn read_dependencies(dependencies: &[Dependency]) -> Result<Vec<Document>, SchemaError> {
+    dependencies
+        .iter()
+        .map(|dependency| read(&dependency.text).map_err(|error| error.within(&dependency.name)))
+        .collect()
+}
+
+#[derive(Default)]
 struct Parser {
     types: Vec<Type>,
     decimals: BTreeMap<TypeId, DecimalType>,
@@ -83,6 +93,24 @@ struct Parser {
 }
 
 impl Parser {
+    /// Parses the schema itself, after its dependencies.
+    fn finish(mut self, document: &Document) -> Result<AvroSchema, SchemaError> {
+        let (root, document) = self.parse(document, "", "")?;
+        let schema = AvroSchema {
+            types: Arc::new(self.types),
+            root,
+            decimals: Arc::new(self.decimals),
+            document: Arc::new(document),
+        };
+
+        if self.checks_names {
+            for (path, type_id, value) in self.defaults {
+                defaults::check(&schema, type_id, &value).map_err(|problem| SchemaError::part(path, problem))?;
+            }
+        }
+        Ok(schema)
+    }
+
     fn add(&mut self, of: Type) -> Result<TypeId, SchemaError> {
         if self.types.len() >= SCHEMA_NODES_MAX {
             return Err(SchemaError::Nodes);
@@ -258,15 +286,17 @@ impl Parser {
                 ));
             }
         }
-        let default = document.get("default");
-        if default.is_some_and(|default| !symbols.iter().any(|symbol| default.text() == Some(symbol))) {
+        // Java's library takes a default that is no string for none.
+        let default = document.get("default").and_then(Document::text);
+        let has_default = symbols.iter().any(|symbol| default == Some(symbol));
+        if self.checks_names && default.is_some() && !has_default {
             return Err(SchemaError::part(below(path, "default"), "the default must be one of the symbols"));
         }
         for key in ["symbols", "default"] {
             entries.extend(document.get(key).map(|value| (key.to_owned(), value.clone())));
         }
         let full = name.full.clone();
-        let type_id = self.add(Type::Enum { name, symbols, has_default: default.is_some() })?;
+        let type_id = self.add(Type::Enum { name, symbols, has_default })?;
         self.names.define(&full, type_id, path)?;
         Ok((type_id, rest(document, entries, "namespace")))
     }

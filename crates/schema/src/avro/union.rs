@@ -75,6 +75,8 @@ impl AvroSchema {
     /// Lower for a type that holds a number more exactly; none if this reading does not take its value as a number.
     fn numeric_rank(&self, reading: &Reading<'_>) -> Option<u8> {
         match self.get(reading.branch) {
+            // `1.0` is an integer only if no other branch takes it.
+            Type::Int | Type::Long if reading.value.is_f64() => Some(4),
             Type::Int | Type::Long => Some(0),
             Type::Double => Some(1),
             Type::Float => Some(2),

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::references::each_schema;
+use super::pattern::change_patterns;
 
 /// Openings of the groups that need backtracking.
 const GROUPS: [&str; 5] = ["(?=", "(?!", "(?<=", "(?<!", "(?>"];
@@ -11,14 +11,7 @@ const GROUPS: [&str; 5] = ["(?=", "(?!", "(?<=", "(?<!", "(?>"];
 /// The schema with those constructs replaced by plain ones. It is well-formed if the original is, but accepts other values.
 pub(super) fn without_backtracking(schema: &Value) -> Value {
     let mut schema = schema.clone();
-    each_schema(&mut schema, &mut |keywords| {
-        if let Some(Value::String(pattern)) = keywords.get_mut("pattern") {
-            *pattern = linear(pattern);
-        }
-        if let Some(Value::Object(rules)) = keywords.get_mut("patternProperties") {
-            *rules = std::mem::take(rules).into_iter().map(|(pattern, rule)| (linear(&pattern), rule)).collect();
-        }
-    });
+    change_patterns(&mut schema, linear);
     schema
 }
 

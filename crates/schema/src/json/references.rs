@@ -6,10 +6,12 @@
 use std::collections::HashMap;
 
 use jsonschema::Draft;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Map, Value};
 use stream_types::limits::SCHEMA_NODES_MAX;
 
+use super::address::{joined, normalized};
+use super::known_draft;
 use crate::document::Document;
 use crate::error::SchemaError;
 use crate::schema::Dependency;
@@ -22,17 +24,60 @@ const NAMED: &[&str] = &["properties", "patternProperties", "dependentSchemas", 
 const ADDRESS_BYTES_MAX: usize = 4000;
 /// Schemas of the drafts themselves are known to the validator.
 const DRAFTS: &[&str] = &["http://json-schema.org/", "https://json-schema.org/"];
+/// What a `$ref` often has, and a URI may not.
+const NOT_IN_FRAGMENT: &AsciiSet = &CONTROLS
+    .add(b' ')
+    .add(b'"')
+    .add(b'<')
+    .add(b'>')
+    .add(b'[')
+    .add(b']')
+    .add(b'\\')
+    .add(b'^')
+    .add(b'`')
+    .add(b'{')
+    .add(b'|')
+    .add(b'}');
 
-pub(super) fn join(
-    document: &Document,
-    dependencies: &[Dependency],
-    draft: Draft,
-) -> Result<(Value, usize), SchemaError> {
+/// A schema with its dependencies in it.
+pub(super) struct Joined {
+    pub(super) whole: Value,
+    /// Schemas in it.
+    pub(super) schemas: usize,
+    /// The first reference that leads nowhere, or to a dependency whose name is spelled otherwise.
+    pub(super) unnamed_reference: Option<SchemaError>,
+    /// The references that lead nowhere, by their places. Each is an error only if its schema is used.
+    dangling: HashMap<String, String>,
+    /// Of the dependencies.
+    names: Vec<String>,
+}
+
+impl Joined {
+    /// Checks that every reference in `whole`, which is all or part of this schema, leads somewhere.
+    pub(super) fn check_references(&self, whole: &Value) -> Result<(), SchemaError> {
+        if self.dangling.is_empty() { Ok(()) } else { self.check(whole, "") }
+    }
+
+    fn check(&self, schema: &Value, place: &str) -> Result<(), SchemaError> {
+        let Value::Object(keywords) = schema else { return Ok(()) };
+        if let Some(reference) = self.dangling.get(place).filter(|_| keywords.contains_key("$ref")) {
+            return Err(missing(reference, place, &self.names));
+        }
+        children(keywords, place).into_iter().try_for_each(|(way, child)| self.check(child, &way))
+    }
+}
+
+fn missing(reference: &str, place: &str, names: &[String]) -> SchemaError {
+    SchemaError::reference(if place.is_empty() { "/$ref" } else { place }, reference, names)
+}
+
+pub(super) fn join(document: &Document, dependencies: &[Dependency], draft: Draft) -> Result<Joined, SchemaError> {
     let mut whole = value_of(&document.print())?;
     let definitions =
         if matches!(draft, Draft::Draft4 | Draft::Draft6 | Draft::Draft7) { "definitions" } else { "$defs" };
     let id = if draft == Draft::Draft4 { "id" } else { "$id" };
-    let mut places = Places { id, known: HashMap::new(), names: Vec::new(), put_in: HashMap::new(), schemas: 0 };
+    let mut places = Places { id, ..Places::default() };
+    places.root = whole.as_object().map(|keywords| places.base_of(keywords, "")).unwrap_or_default();
     places.known.insert(String::new(), String::new());
     places.collect(&whole, "", "")?;
     for dependency in dependencies {
@@ -52,14 +97,17 @@ pub(super) fn join(
         }
         let place = format!("/{definitions}/{}", escaped(&key));
         places.known.insert(dependency.name.clone(), place.clone());
+        places.add_address(&dependency.name);
         places.names.push(dependency.name.clone());
         places.put_in.insert(place.clone(), dependency.name.clone());
         places.collect(&value, &dependency.name, &place)?;
         defined.insert(key, value);
     }
-    places.point(&mut whole, "", "")?;
-    places.check(&whole, &whole, "")?;
-    Ok((whole, places.schemas))
+
+    let before = whole.clone();
+    places.point(&mut whole, "", "", &before);
+    let Places { schemas, unnamed_reference, dangling, names, .. } = places;
+    Ok(Joined { whole, schemas, unnamed_reference, dangling, names })
 }
 
 fn value_of(text: &str) -> Result<Value, SchemaError> {
@@ -67,16 +115,23 @@ fn value_of(text: &str) -> Result<Value, SchemaError> {
 }
 
 /// Where each name leads.
+#[derive(Default)]
 struct Places {
     /// The keyword that names a schema.
     id: &'static str,
     /// From an address, or an address, `#` and an anchor, to the way from the root.
     known: HashMap<String, String>,
+    /// From the other spellings of an address to the one in `known`.
+    respelled: HashMap<String, String>,
+    /// The schema's own address.
+    root: String,
     /// Of the dependencies.
     names: Vec<String>,
     /// The ways to the dependencies, with their names.
     put_in: HashMap<String, String>,
     schemas: usize,
+    unnamed_reference: Option<SchemaError>,
+    dangling: HashMap<String, String>,
 }
 
 impl Places {
@@ -91,8 +146,9 @@ impl Places {
         if base.len().max(place.len()) > ADDRESS_BYTES_MAX {
             return Err(SchemaError::Names);
         }
-        if !place.is_empty() || keywords.contains_key(self.id) {
-            self.known.entry(base.clone()).or_insert_with(|| place.to_owned());
+        if (!place.is_empty() || keywords.contains_key(self.id)) && !self.known.contains_key(&base) {
+            self.known.insert(base.clone(), place.to_owned());
+            self.add_address(&base);
         }
         let old_anchor = keywords.get(self.id).and_then(Value::as_str).and_then(|id| id.strip_prefix('#'));
         let anchors = ["$anchor", "$dynamicAnchor"].map(|key| keywords.get(key).and_then(Value::as_str));
@@ -114,14 +170,25 @@ impl Places {
     }
 
     /// Makes each reference a way from the root.
-    fn point(&self, schema: &mut Value, base: &str, place: &str) -> Result<(), SchemaError> {
-        let Value::Object(keywords) = schema else { return Ok(()) };
+    fn point(&mut self, schema: &mut Value, base: &str, place: &str, whole: &Value) {
+        let Value::Object(keywords) = schema else { return };
         let base = self.base_of(keywords, base);
         if let Some(Value::String(reference)) = keywords.get_mut("$ref")
             && !DRAFTS.iter().any(|draft| reference.starts_with(draft))
         {
-            let place = if place.is_empty() { "/$ref" } else { place };
-            *reference = self.resolve(reference, &base).ok_or_else(|| self.missing(reference, place))?;
+            let resolved = self.resolve(reference, &base, whole);
+            if !matches!(resolved, Some((_, true))) {
+                self.unnamed_reference.get_or_insert_with(|| missing(reference, place, &self.names));
+            }
+            match resolved {
+                Some((way, _)) => *reference = way,
+                None => drop(self.dangling.insert(place.to_owned(), reference.clone())),
+            }
+        }
+
+        // The validator would look for any other meta-schema.
+        if keywords.get("$schema").is_some_and(|name| name.as_str().and_then(known_draft).is_none()) {
+            keywords.remove("$schema");
         }
         for key in [self.id, "$anchor"] {
             if keywords.get(key).is_some_and(Value::is_string) {
@@ -135,50 +202,53 @@ impl Places {
                     for (name, child) in named.iter_mut() {
                         let way = format!("{way}/{}", escaped(name));
                         // What was put in has the address that it was referred to by.
-                        let dependency = self.put_in.get(&way);
-                        self.point(child, dependency.unwrap_or(&base), &way)?;
+                        let dependency = self.put_in.get(&way).cloned();
+                        self.point(child, dependency.as_ref().unwrap_or(&base), &way, whole);
                     }
                 }
                 Value::Array(items) => {
                     for (index, child) in items.iter_mut().enumerate() {
-                        self.point(child, &base, &format!("{way}/{index}"))?;
+                        self.point(child, &base, &format!("{way}/{index}"), whole);
                     }
                 }
-                child => self.point(child, &base, &way)?,
+                child => self.point(child, &base, &way, whole),
             }
         }
-        Ok(())
     }
 
-    fn resolve(&self, reference: &str, base: &str) -> Option<String> {
+    /// The way to what a reference names, and whether its address is spelled as the dependency's name or `$id` is.
+    fn resolve(&self, reference: &str, base: &str, whole: &Value) -> Option<(String, bool)> {
         let (address, fragment) = reference.split_once('#').unwrap_or((reference, ""));
-        let address = match address {
+        let spelled = match address {
             "" => base.to_owned(),
             exact if self.known.contains_key(exact) => exact.to_owned(),
             relative => joined(base, relative),
         };
-        let root = self.known.get(&address)?;
-        if fragment.is_empty() || fragment.starts_with('/') {
-            return Some(format!("#{root}{fragment}"));
+        let is_exact = self.known.contains_key(&spelled);
+        let address =
+            if is_exact { &spelled } else { self.spellings(&spelled).iter().find_map(|it| self.respelled.get(it))? };
+
+        if !fragment.is_empty() && !fragment.starts_with('/') {
+            return self.known.get(&format!("{address}#{fragment}")).map(|place| (format!("#{place}"), is_exact));
         }
-        self.known.get(&format!("{address}#{fragment}")).map(|place| format!("#{place}"))
+
+        // Confluent's registry finds `definitions` under their newer name too.
+        let root = self.known.get(address)?;
+        let renamed = fragment.strip_prefix("/$defs/").map(|name| format!("{root}/definitions/{name}"));
+        let mut ways = [format!("{root}{fragment}")].into_iter().chain(renamed);
+        let way = ways.find(|way| whole.pointer(&unescaped(way)).is_some())?;
+        Some((format!("#{}", utf8_percent_encode(&way, NOT_IN_FRAGMENT)), is_exact))
     }
 
-    /// Every reference leads somewhere.
-    fn check(&self, whole: &Value, schema: &Value, place: &str) -> Result<(), SchemaError> {
-        let Value::Object(keywords) = schema else { return Ok(()) };
-        if let Some(way) =
-            keywords.get("$ref").and_then(Value::as_str).and_then(|reference| reference.strip_prefix('#'))
-            && whole.pointer(&unescaped(way)).is_none()
-        {
-            let place = if place.is_empty() { "/$ref" } else { place };
-            return Err(self.missing(&format!("#{way}"), place));
-        }
-        children(keywords, place).into_iter().try_for_each(|(way, child)| self.check(whole, child, &way))
+    /// An address without dots, by itself and from the schema's own `$id`.
+    fn spellings(&self, address: &str) -> [String; 2] {
+        [normalized(address), normalized(&joined(&self.root, address))]
     }
 
-    fn missing(&self, name: &str, path: &str) -> SchemaError {
-        SchemaError::reference(path, name, &self.names)
+    fn add_address(&mut self, address: &str) {
+        for spelling in self.spellings(address) {
+            self.respelled.entry(spelling).or_insert_with(|| address.to_owned());
+        }
     }
 }
 
@@ -224,21 +294,6 @@ pub(super) fn each_schema(schema: &mut Value, change: &mut impl FnMut(&mut Map<S
 
 fn is_data(keyword: &str) -> bool {
     DATA.contains(&keyword) || keyword.starts_with("x-")
-}
-
-/// An address that is given from another one, as a browser would read it, without `..`.
-fn joined(base: &str, address: &str) -> String {
-    let address = address.strip_prefix("./").unwrap_or(address);
-    let has_scheme = address.split(['/', '?']).next().is_some_and(|first| first.contains(':'));
-    if has_scheme {
-        return address.to_owned();
-    }
-    if address.starts_with('/') {
-        let host = base.find("://").and_then(|scheme| base[scheme + 3..].find('/').map(|end| scheme + 3 + end));
-        return format!("{}{address}", host.map_or("", |end| &base[..end]));
-    }
-    let folder = base.rfind('/').map_or("", |slash| &base[..=slash]);
-    format!("{folder}{address}")
 }
 
 /// One step of a way, as it is written in an address.

@@ -2,8 +2,8 @@
 
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::json::JsonText;
-use jsonschema::{Draft, PatternOptions};
-use serde_json::Value;
+use jsonschema::{Draft, PatternOptions, Registry, ValidationError};
+use serde_json::{Value, json};
 use stream_types::limits::VIOLATIONS_MAX;
 
 use super::extent::Extent;
@@ -45,12 +45,7 @@ pub(crate) struct JsonValidator {
 impl JsonValidator {
     /// Formats are rules, whatever the draft says. Patterns take linear time: those that could not are refused.
     pub(super) fn new(schema: &Value, draft: Draft, extent: Extent) -> Result<JsonValidator, SchemaError> {
-        let rules = jsonschema::options_for::<JsonText>()
-            .with_draft(draft)
-            .with_pattern_options(patterns(schema))
-            .should_validate_formats(true)
-            .offline()
-            .build(schema)
+        let rules = compile(schema, draft)
             .map_err(|error| SchemaError::part(error.instance_path().as_str(), problem(&error)))?;
 
         let met = extent.met.all;
@@ -91,7 +86,7 @@ impl JsonValidator {
             return Err(vec![Violation::new("", "", message)]);
         }
         let errors = self.rules.iter_errors(root).take(VIOLATIONS_MAX);
-        let violation = |error: jsonschema::ValidationError<'_>| {
+        let violation = |error: ValidationError<'_>| {
             Violation::new(error.instance_path().as_str(), error.schema_path().as_str(), error.to_string())
         };
         Err(errors.map(violation).collect())
@@ -116,6 +111,30 @@ impl JsonValidator {
         let bytes = visits.saturating_mul(measure.values).saturating_mul(each);
         !self.extent.is_endless() && bytes <= REASONS_BYTES_MAX
     }
+}
+
+fn compile(schema: &Value, draft: Draft) -> Result<jsonschema::Validator<JsonText>, ValidationError<'static>> {
+    const ADDRESS: &str = "json-schema:///";
+    const ENTRY: &str = "x-hanzo-entry";
+    let options =
+        || jsonschema::options_for::<JsonText>().with_draft(draft).with_pattern_options(patterns(schema)).offline();
+
+    match options().should_validate_formats(true).build(schema) {
+        Err(error)
+            if matches!(
+                error.kind(),
+                ValidationErrorKind::Format { .. } | ValidationErrorKind::PropertyNames { .. }
+            ) => {}
+        result => return result,
+    }
+
+    // With formats on, the meta-schema wants strict ECMAScript patterns, which `(?i)a` and `\{a}` are not. So the schema is checked with
+    // formats off, and then compiled through a reference, behind which the meta-schema does not look.
+    options().should_validate_formats(false).build(schema)?;
+    let mut schema = schema.clone();
+    schema[ENTRY] = json!({"$ref": "#"});
+    let registry = Registry::new().draft(draft).add(ADDRESS, &schema)?.prepare()?;
+    options().should_validate_formats(true).with_registry(&registry).build_at(ADDRESS, &format!("/{ENTRY}"))
 }
 
 /// What a JSON text is made of.
@@ -208,7 +227,7 @@ fn each_pattern(value: &Value, visit: &mut impl FnMut(&str)) {
 }
 
 /// What is wrong with a schema, in more words where the validator has few.
-fn problem(error: &jsonschema::ValidationError<'_>) -> String {
+fn problem(error: &ValidationError<'_>) -> String {
     let path = error.instance_path().as_str();
     match error.kind() {
         ValidationErrorKind::Format { format } if format == "regex" => {
@@ -232,8 +251,6 @@ fn problem(error: &jsonschema::ValidationError<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

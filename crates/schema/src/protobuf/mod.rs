@@ -4,12 +4,14 @@ mod compatibility;
 mod encode;
 mod json;
 mod known_files;
+mod lenient;
 mod message;
 mod message_type;
 mod options;
 mod outline;
 mod print;
 mod shape;
+mod well_known;
 
 use std::sync::Arc;
 
@@ -20,6 +22,7 @@ use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::{DescriptorError, DescriptorPool, FileDescriptor};
 use stream_types::limits::{SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX};
 
+use self::print::Style;
 use self::shape::Shapes;
 use crate::error::SchemaError;
 use crate::schema::Dependency;
@@ -33,11 +36,13 @@ const NAMES_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub(crate) struct ProtobufSchema {
     file: FileDescriptor,
     shapes: Arc<Shapes>,
+    /// The text, if `file` lacks some of its options. Printing the file would lose them.
+    verbatim: Option<Arc<str>>,
 }
 
 impl ProtobufSchema {
     pub(crate) fn parse(text: &str, dependencies: &[Dependency]) -> Result<ProtobufSchema, SchemaError> {
-        let mut files = Files { pool: DescriptorPool::new(), names: Vec::new() };
+        let mut files = Files { pool: DescriptorPool::new(), names: Vec::new(), repaired: Vec::new() };
         for dependency in dependencies {
             // Some clients register files that are known to everybody, too.
             if DescriptorPool::global().get_file_by_name(&dependency.name).is_none()
@@ -53,20 +58,25 @@ impl ProtobufSchema {
         let file = if descriptor_of(text).is_some() {
             // Descriptors can hold what no file can say. What is kept is what its text means.
             let described = files.clone().add(FILE, text)?;
-            files.add(FILE, &print::print(&described, false))?
+            files.add(FILE, &print::print(&described, Style::Canonical))?
         } else {
             files.add(FILE, text)?
         };
         let shapes = Arc::new(Shapes::of(&file)?);
-        Ok(ProtobufSchema { file, shapes })
+        let verbatim = files.repaired.into_iter().find(|(name, _)| name == FILE).map(|(_, text)| text);
+        Ok(ProtobufSchema { file, shapes, verbatim })
     }
 
     pub(crate) fn canonical(&self) -> String {
-        print::print(&self.file, false)
+        self.verbatim.as_deref().map_or_else(|| print::print(&self.file, Style::Canonical), str::to_owned)
     }
 
     pub(crate) fn normalized(&self) -> String {
-        print::print(&self.file, true)
+        self.verbatim.as_deref().map_or_else(|| print::print(&self.file, Style::Sorted), str::to_owned)
+    }
+
+    pub(crate) fn without_extensions(&self) -> String {
+        print::print(&self.file, Style::WithoutExtensions)
     }
 
     pub(crate) fn serialized(&self) -> String {
@@ -80,6 +90,8 @@ struct Files {
     pool: DescriptorPool,
     /// Of the dependencies.
     names: Vec<String>,
+    /// The name and text of each file that had to be repaired.
+    repaired: Vec<(String, Arc<str>)>,
 }
 
 impl Files {
@@ -110,10 +122,19 @@ impl Files {
         // Comments are not kept: files that differ in nothing else are the same schema, and those that clients make from
         // their compiled classes have none. The places of lines are only needed to say what is wrong.
         let bare = FileDescriptorProto { source_code_info: None, ..descriptor.clone() };
-        self.pool.add_file_descriptor_proto(bare).map_err(|error| {
-            let with_places = self.pool.add_file_descriptor_proto(descriptor);
-            refused(with_places.as_ref().err().unwrap_or(&error))
-        })
+        if self.pool.add_file_descriptor_proto(bare.clone()).is_ok() {
+            return Ok(());
+        }
+
+        let mut repaired = bare;
+        lenient::repair(&mut repaired);
+        if let Err(error) = self.pool.add_file_descriptor_proto(repaired.clone()) {
+            repaired.source_code_info = descriptor.source_code_info;
+            let with_places = self.pool.add_file_descriptor_proto(repaired);
+            return Err(refused(with_places.as_ref().err().unwrap_or(&error)));
+        }
+        self.repaired.push((name.to_owned(), text.into()));
+        Ok(())
     }
 
     /// Everything that a file imports is there, or is known to everybody.

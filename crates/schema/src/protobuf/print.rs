@@ -13,13 +13,21 @@ use prost_reflect::{
 /// Largest number of a field.
 const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 
-/// With `sorted`, the order of imports and fields does not count. That of messages always does: payloads name a type by
-/// its place.
-pub(super) fn print(file: &FileDescriptor, sorted: bool) -> String {
+/// How a file is printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    Canonical,
+    /// The order of imports and fields does not count. That of messages always does: payloads name a type by its place.
+    Sorted,
+    /// Without `extend`, extension ranges, and custom options other than Confluent's.
+    WithoutExtensions,
+}
+
+pub(super) fn print(file: &FileDescriptor, style: Style) -> String {
     let mut printer = Printer {
         out: String::new(),
         indent: 0,
-        sorted,
+        style,
         is_proto3: file.syntax() == Syntax::Proto3,
         packages: packages(file.parent_pool()),
         pool: file.parent_pool().clone(),
@@ -31,7 +39,7 @@ pub(super) fn print(file: &FileDescriptor, sorted: bool) -> String {
 struct Printer {
     out: String,
     indent: usize,
-    sorted: bool,
+    style: Style,
     is_proto3: bool,
     /// Every package and what it is in.
     packages: Vec<String>,
@@ -70,11 +78,11 @@ impl Printer {
             format!("import {}{};", if is_public(index) { "public " } else { "" }, quoted(name))
         };
         let mut imports: Vec<String> = descriptor.dependency.iter().enumerate().map(import).collect();
-        if self.sorted {
+        if self.style == Style::Sorted {
             imports.sort();
         }
         self.group(imports);
-        let options = options(&file.options());
+        let options = options(&file.options(), self.style);
         self.group(options.iter().map(|option| format!("option {option};")).collect());
         for message in file.messages() {
             self.out.push('\n');
@@ -84,7 +92,7 @@ impl Printer {
             self.out.push('\n');
             self.enumeration(&of, of.enum_descriptor_proto());
         }
-        if file.extensions().len() > 0 {
+        if file.extensions().len() > 0 && self.style != Style::WithoutExtensions {
             self.out.push('\n');
         }
         self.extensions(file.extensions().collect(), &package);
@@ -109,7 +117,7 @@ impl Printer {
     }
 
     fn message_body(&mut self, message: &MessageDescriptor) {
-        for option in options(&message.options()) {
+        for option in options(&message.options(), self.style) {
             self.line(&format!("option {option};"));
         }
         let descriptor = message.descriptor_proto();
@@ -117,10 +125,12 @@ impl Printer {
         self.ranges("reserved", ranges.collect(), FIELD_NUMBER_MAX);
         self.names(&descriptor.reserved_name);
         let ranges = descriptor.extension_range.iter().map(|range| (range.start(), range.end().saturating_sub(1)));
-        self.ranges("extensions", ranges.collect(), FIELD_NUMBER_MAX);
+        if self.style != Style::WithoutExtensions {
+            self.ranges("extensions", ranges.collect(), FIELD_NUMBER_MAX);
+        }
         let mut fields: Vec<FieldDescriptor> =
             descriptor.field.iter().filter_map(|field| message.get_field_by_name(field.name())).collect();
-        if self.sorted {
+        if self.style == Style::Sorted {
             fields.sort_by_key(FieldDescriptor::number);
         }
         let mut groups = Vec::new();
@@ -135,7 +145,7 @@ impl Printer {
                 Some(choice) => {
                     done.push(choice.name().to_owned());
                     self.open(&format!("oneof {}", choice.name()));
-                    for option in options(&choice.options()) {
+                    for option in options(&choice.options(), self.style) {
                         self.line(&format!("option {option};"));
                     }
                     let is_in = |field: &&FieldDescriptor| field.containing_oneof().is_some_and(|of| of == choice);
@@ -157,7 +167,7 @@ impl Printer {
 
     fn field(&mut self, field: &FieldDescriptor, scope: &str) {
         let descriptor = field.field_descriptor_proto();
-        let options = self.field_options(descriptor, &field.kind(), options(&field.options()));
+        let options = self.field_options(descriptor, &field.kind(), options(&field.options(), self.style));
         let in_oneof = field.containing_oneof().is_some_and(|choice| !choice.is_synthetic());
         let label = if field.is_map() || in_oneof { "" } else { self.label(descriptor) };
         let name = if field.is_map() {
@@ -206,11 +216,15 @@ impl Printer {
     }
 
     fn extensions(&mut self, extensions: Vec<ExtensionDescriptor>, scope: &str) {
+        if self.style == Style::WithoutExtensions {
+            return;
+        }
+
         for extension in extensions {
             let target = self.shortest(extension.containing_message().full_name(), scope);
             self.open(&format!("extend {target}"));
             let descriptor = extension.field_descriptor_proto();
-            let options = self.field_options(descriptor, &extension.kind(), options(&extension.options()));
+            let options = self.field_options(descriptor, &extension.kind(), options(&extension.options(), self.style));
             let label = self.label(descriptor);
             let name = self.kind(&extension.kind(), scope);
             self.line(&format!("{label}{name} {} = {}{options};", extension.name(), extension.number()));
@@ -220,14 +234,14 @@ impl Printer {
 
     fn enumeration(&mut self, of: &EnumDescriptor, descriptor: &EnumDescriptorProto) {
         self.open(&format!("enum {}", of.name()));
-        for option in options(&of.options()) {
+        for option in options(&of.options(), self.style) {
             self.line(&format!("option {option};"));
         }
         let ranges = descriptor.reserved_range.iter().map(|range| (range.start(), range.end()));
         self.ranges("reserved", ranges.collect(), i32::MAX);
         self.names(&descriptor.reserved_name);
         for value in descriptor.value.iter().filter_map(|value| of.get_value_by_name(value.name())) {
-            let options = options(&value.options());
+            let options = options(&value.options(), self.style);
             let options = if options.is_empty() { String::new() } else { format!(" [{}]", options.join(", ")) };
             self.line(&format!("{} = {}{options};", value.name(), value.number()));
         }
@@ -236,7 +250,7 @@ impl Printer {
 
     fn service(&mut self, service: &ServiceDescriptor, scope: &str) {
         self.open(&format!("service {}", service.name()));
-        for option in options(&service.options()) {
+        for option in options(&service.options(), self.style) {
             self.line(&format!("option {option};"));
         }
         for method in service.methods() {
@@ -244,7 +258,7 @@ impl Printer {
             let input = side(method.is_client_streaming(), self.shortest(method.input().full_name(), scope));
             let output = side(method.is_server_streaming(), self.shortest(method.output().full_name(), scope));
             let head = format!("rpc {} {input} returns {output}", method.name());
-            let options = options(&method.options());
+            let options = options(&method.options(), self.style);
             if options.is_empty() {
                 self.line(&format!("{head};"));
                 continue;
@@ -339,12 +353,15 @@ fn packages(pool: &DescriptorPool) -> Vec<String> {
 }
 
 /// Each option as `name = value`, in the order of their numbers.
-fn options(message: &DynamicMessage) -> Vec<String> {
+fn options(message: &DynamicMessage, style: Style) -> Vec<String> {
     let mut found = Vec::new();
     for (field, value) in message.fields() {
         push_option(&mut found, field.name(), value, &field.kind());
     }
     for (extension, value) in message.extensions() {
+        if style == Style::WithoutExtensions && !extension.full_name().starts_with("confluent.") {
+            continue;
+        }
         push_option(&mut found, &format!("({})", extension.full_name()), value, &extension.kind());
     }
     found
@@ -386,7 +403,7 @@ fn quoted(text: &str) -> String {
     out
 }
 
-fn usual_json_name(name: &str) -> String {
+pub(super) fn usual_json_name(name: &str) -> String {
     let mut out = String::new();
     let mut after_underscore = false;
     for character in name.chars() {

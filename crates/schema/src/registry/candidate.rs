@@ -1,9 +1,15 @@
 //! A schema that a client sends, and the search for it among the stored ones.
 //!
 //! A stored schema is found even if it would be refused as a new one: another registry may have accepted it.
+//!
+//! Among the versions of its subject a schema is also found in an equivalent form, as in Confluent's registry. Ids are shared between
+//! subjects only by equal text and references.
 
-use super::identity::{compact, digest};
+use stream_types::limits::SCHEMA_BYTES_MAX;
+
+use super::identity::{compact, digest, resolved_digest};
 use super::metadata::Attachments;
+use super::mode::Mode;
 use super::{NewSchema, Reference, Registry, RegistryError, Stored, Subject, VersionChoice};
 use crate::{Schema, SchemaType};
 
@@ -19,6 +25,12 @@ pub(super) struct Candidate {
     canonical: [u8; 16],
     /// Protobuf only.
     normalized: Option<[u8; 16]>,
+    /// Avro only.
+    resolved: Option<[u8; 16]>,
+    /// Whether the order of its references does not count.
+    is_normalized: bool,
+    /// What an import stores if the schema cannot be parsed: records name its id all the same.
+    imported_text: Option<String>,
 }
 
 /// A version that has the candidate's schema.
@@ -35,7 +47,10 @@ impl Candidate {
 
     pub(super) fn to_stored(&self) -> Result<Stored, RegistryError> {
         let Attachments { metadata, rule_set } = self.attachments.clone();
-        let text = self.schema()?.canonical().to_owned();
+        let text = match (&self.schema, &self.imported_text) {
+            (Err(_), Some(text)) => text.clone(),
+            _ => self.schema()?.canonical().to_owned(),
+        };
         Ok(Stored::new(self.schema_type, text, self.references.clone(), metadata, rule_set))
     }
 }
@@ -56,8 +71,18 @@ impl Registry {
         };
         let named = named.filter(|name| !name.is_empty());
         let schema_type = named.map_or(Ok(SchemaType::Avro), str::parse).map_err(RegistryError::invalid)?;
-        let references = self.pinned(subject, references)?;
-        let dependencies = self.dependencies(subject, &references)?;
+
+        // The other registry may have permanently deleted what a soft-deleted version refers to.
+        let is_import = self.mode_of(subject) == Mode::Import && new.id.is_some_and(|id| id > 0);
+        let references = match self.pinned(subject, references) {
+            Err(_) if is_import => references.to_vec(),
+            pinned => pinned?,
+        };
+        let (dependencies, missing) = match self.dependencies(subject, &references) {
+            Err(error) if is_import => (Vec::new(), Err(error)),
+            dependencies => (dependencies?, Ok(())),
+        };
+
         let mut schema = Schema::parse(schema_type, text, &dependencies).map_err(|error| match named {
             Some(_) => RegistryError::invalid(error),
             None => RegistryError::invalid(format!("{error}; without schemaType it is read as Avro")),
@@ -67,14 +92,29 @@ impl Registry {
         if schema_type == SchemaType::Avro {
             schema = schema.or_else(|error| parse_stored(text).map_err(|_| error));
         }
-        if normalize || self.normalizes(subject) {
+        let is_normalized = normalize || self.normalizes(subject);
+        if is_normalized {
             schema = schema.and_then(|schema| parse_stored(&schema.normalized()).map_err(RegistryError::invalid));
         }
+        let schema = missing.and(schema);
+
         let canonical = schema.as_ref().map_or_else(|_| digest(&compact(text)), |schema| digest(schema.canonical()));
-        let protobuf = schema.as_ref().ok().filter(|_| schema_type == SchemaType::Protobuf);
-        let normalized = protobuf.map(|schema| digest(&schema.normalized()));
-        let attachments = Attachments { metadata, rule_set };
-        Ok(Candidate { schema_type, references, attachments, schema, validity, canonical, normalized })
+        let parsed_as = |wanted: SchemaType| schema.as_ref().ok().filter(|_| schema_type == wanted);
+        let normalized = parsed_as(SchemaType::Protobuf).map(|schema| digest(&schema.normalized()));
+        let resolved = parsed_as(SchemaType::Avro).and_then(|_| resolved_digest(text, &dependencies));
+        let is_storable = is_import && !text.trim().is_empty() && text.len() <= SCHEMA_BYTES_MAX;
+        Ok(Candidate {
+            schema_type,
+            references,
+            attachments: Attachments { metadata, rule_set },
+            schema,
+            validity,
+            canonical,
+            normalized,
+            resolved,
+            is_normalized,
+            imported_text: is_storable.then(|| text.clone()),
+        })
     }
 
     /// The schema of the newest version that is not deleted.
@@ -97,8 +137,10 @@ impl Registry {
                 let eligible = versions.iter().rev().filter(|(number, version)| is_eligible(**number, version));
                 let matches = eligible.filter_map(|(number, version)| {
                     let stored = self.stored(subject.context(), version.id)?;
-                    let likeness = self.likeness(subject, candidate, stored).filter(|_| attachments.select(stored))?;
-                    Some((likeness, Match { number: *number, id: version.id, stored }))
+                    let likeness = self
+                        .likeness(subject, candidate, stored)
+                        .or_else(|| self.is_equivalent(subject, candidate, stored).then_some(Likeness::Equivalent))?;
+                    attachments.select(stored).then_some((likeness, Match { number: *number, id: version.id, stored }))
                 });
                 matches.min_by_key(|(likeness, _)| *likeness).map(|(_, found)| found)
             },
@@ -132,7 +174,39 @@ impl Registry {
         if stored.schema_type != candidate.schema_type || stored.references != candidate.references {
             return None;
         }
-        let fingerprint = self.fingerprint(subject, stored)?;
+        self.text_likeness(subject, candidate, stored)
+    }
+
+    /// Whether it is the stored schema in another spelling, or without its references.
+    fn is_equivalent(&self, subject: &Subject, candidate: &Candidate, stored: &Stored) -> bool {
+        let targets = |references: &[Reference]| {
+            let mut targets = Vec::new();
+            for reference in references {
+                let (subject, number, _) = self.referred(subject, reference).ok()?;
+                targets.push((reference.name.clone(), subject, number));
+            }
+            if candidate.is_normalized {
+                targets.sort();
+                targets.dedup();
+            }
+            Some(targets)
+        };
+        if stored.schema_type != candidate.schema_type
+            || (!candidate.references.is_empty()
+                && targets(&candidate.references).is_none_or(|own| Some(own) != targets(&stored.references)))
+        {
+            return false;
+        }
+
+        // A schema that lacks a reference which it needs is invalid, whatever its text.
+        match candidate.resolved {
+            Some(resolved) => self.resolved_digest_of(subject, stored) == Some(resolved),
+            None => candidate.schema.is_ok() && self.text_likeness(subject, candidate, stored).is_some(),
+        }
+    }
+
+    fn text_likeness(&self, subject: &Subject, candidate: &Candidate, stored: &Stored) -> Option<Likeness> {
+        let fingerprint = self.fingerprint(subject, stored);
         if fingerprint.canonical == candidate.canonical {
             return Some(Likeness::Canonical);
         }
@@ -145,4 +219,5 @@ impl Registry {
 enum Likeness {
     Canonical,
     Reordered,
+    Equivalent,
 }

@@ -35,7 +35,14 @@ impl Registry {
         for number in numbers.iter().rev() {
             let version = self.version(subject, VersionChoice::Number(*number), false)?.1;
             let stored = self.stored(subject.context(), version.id).ok_or_else(RegistryError::no_schema)?;
-            let old = self.parsed(subject, stored)?;
+            let old = match self.parsed(subject, stored) {
+                Ok(old) => old,
+                // The new schema is not at fault, but nothing shows that it is compatible.
+                Err(error) => {
+                    let advice = "set the compatibility level to NONE to register without a check";
+                    return Ok(vec![format!("version {number} cannot be compared ({error}); {advice}")]);
+                }
+            };
             let ways = [
                 (level.backward, new, &old, format!("the new schema cannot read what version {number} wrote")),
                 (level.forward, &old, new, format!("version {number} cannot read what the new schema writes")),

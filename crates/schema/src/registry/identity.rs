@@ -6,8 +6,9 @@ use md5::{Digest, Md5};
 use serde_json::Value;
 
 use super::{Reference, Registry, Stored, Subject};
+use crate::avro::AvroSchema;
 use crate::document::Document;
-use crate::{Schema, SchemaType};
+use crate::{Dependency, Schema, SchemaType};
 
 /// Identifies what a text means, however the registry that stored it prints schemas.
 #[derive(Clone, Copy, Debug)]
@@ -19,16 +20,19 @@ pub(super) struct Fingerprint {
 }
 
 impl Registry {
-    /// None while a reference is missing.
-    pub(super) fn fingerprint(&self, subject: &Subject, stored: &Stored) -> Option<Fingerprint> {
+    pub(super) fn fingerprint(&self, subject: &Subject, stored: &Stored) -> Fingerprint {
         if let Some(fingerprint) = stored.fingerprint.get() {
-            return Some(*fingerprint);
+            return *fingerprint;
         }
         let schema = match stored.schema_type {
             // Its canonical text needs no compilation.
             SchemaType::Json => None,
             other => {
-                Schema::parse_stored(other, &stored.text, &self.dependencies(subject, &stored.references).ok()?).ok()
+                let Ok(dependencies) = self.dependencies(subject, &stored.references) else {
+                    // Not cached: the reference may still be imported.
+                    return Fingerprint { canonical: digest(&compact(&stored.text)), reordered: None };
+                };
+                Schema::parse_stored(other, &stored.text, &dependencies).ok()
             }
         };
         let canonical =
@@ -36,8 +40,22 @@ impl Registry {
         let foreign =
             schema.filter(|schema| stored.schema_type == SchemaType::Protobuf && schema.canonical() != stored.text);
         let reordered = foreign.map(|schema| digest(&schema.normalized()));
-        Some(*stored.fingerprint.get_or_init(|| Fingerprint { canonical, reordered }))
+        *stored.fingerprint.get_or_init(|| Fingerprint { canonical, reordered })
     }
+
+    /// The [`resolved_digest`] of a stored Avro schema; none while a reference is missing.
+    pub(super) fn resolved_digest_of(&self, subject: &Subject, stored: &Stored) -> Option<[u8; 16]> {
+        if let Some(digest) = stored.resolved_digest.get() {
+            return *digest;
+        }
+        let dependencies = self.dependencies(subject, &stored.references).ok()?;
+        *stored.resolved_digest.get_or_init(|| resolved_digest(&stored.text, &dependencies))
+    }
+}
+
+/// Identifies an Avro schema with its references written out, however it is spelled; none if it cannot be parsed.
+pub(super) fn resolved_digest(text: &str, dependencies: &[Dependency]) -> Option<[u8; 16]> {
+    AvroSchema::resolved(text, dependencies).ok().map(|schema| digest(&schema.identity()))
 }
 
 pub(super) fn digest(text: &str) -> [u8; 16] {

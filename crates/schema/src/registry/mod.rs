@@ -14,6 +14,7 @@ mod delete;
 mod error;
 mod identity;
 mod memory;
+mod imported;
 mod metadata;
 mod mode;
 mod payload_schema;
@@ -38,6 +39,7 @@ use context::Context;
 use identity::{Fingerprint, Guid};
 
 pub use error::RegistryError;
+pub use imported::validation_problems;
 pub use record::SchemaRecord;
 pub use replay::ReplayError;
 pub use request::{Format, NewSchema, Reference, Request, Settings, VersionChoice};
@@ -83,6 +85,8 @@ struct Stored {
     bytes: usize,
     /// Computed at the first comparison, so that replay parses no schema.
     fingerprint: OnceLock<Fingerprint>,
+    /// Avro only, and computed only for the versions of a subject in which a schema is looked up.
+    resolved_digest: OnceLock<Option<[u8; 16]>>,
 }
 
 /// What came of a change.
@@ -114,7 +118,9 @@ impl Registry {
     /// Why it is refused.
     pub fn decide(&self, request: &Request) -> Result<Decision, RegistryError> {
         match request {
-            Request::Register { subject, schema, normalize } => self.register(subject, schema, *normalize),
+            Request::Register { subject, schema, normalize, force } => {
+                self.register(subject, schema, *normalize, *force)
+            }
             Request::DeleteSubject { subject, permanent } => self.delete_subject(subject, *permanent),
             Request::DeleteVersion { subject, version, permanent } => {
                 self.delete_version(subject, *version, *permanent)
@@ -122,7 +128,7 @@ impl Registry {
             Request::SetConfig { subject, settings } => self.set_config(subject.as_ref(), settings),
             Request::DeleteConfig { subject } => self.delete_config(subject.as_ref()),
             Request::SetMode { subject, mode, force } => self.set_mode(subject.as_ref(), mode, *force),
-            Request::DeleteMode { subject } => self.delete_mode(subject.as_ref()),
+            Request::DeleteMode { subject, recursive } => self.delete_mode(subject.as_ref(), *recursive),
             _ => self.read(request).map(Decision::nothing),
         }
     }
@@ -146,9 +152,21 @@ impl Stored {
     ) -> Stored {
         let guid = Guid::of(&text, &references, metadata.as_ref(), rule_set.as_ref());
         let bytes = memory::schema_bytes(&text, &references, metadata.iter().chain(&rule_set));
-        Stored { schema_type, text, references, metadata, rule_set, guid, bytes, fingerprint: OnceLock::new() }
+        Stored {
+            schema_type,
+            text,
+            references,
+            metadata,
+            rule_set,
+            guid,
+            bytes,
+            fingerprint: OnceLock::new(),
+            resolved_digest: OnceLock::new(),
+        }
     }
 }
 
+#[cfg(test)]
+mod foreign_tests;
 #[cfg(test)]
 mod tests;

@@ -89,12 +89,19 @@ impl Registry {
         Ok(Decision { records: vec![record::mode(subject, Some(mode))], answer: json!({"mode": mode.as_str()}) })
     }
 
-    pub(super) fn delete_mode(&self, subject: Option<&Subject>) -> Result<Decision, RegistryError> {
+    pub(super) fn delete_mode(&self, subject: Option<&Subject>, recursive: bool) -> Result<Decision, RegistryError> {
         let answer = match subject {
             Some(_) => self.read_mode(subject, false)?,
             None => self.read_mode(None, false)?,
         };
-        Ok(Decision { records: vec![record::mode(subject, None)], answer })
+
+        let mut records = vec![record::mode(subject, None)];
+        if recursive && subject.is_none_or(|subject| subject.name().is_empty()) {
+            let context = subject.map_or(".", Subject::context);
+            let inside = self.modes.keys().flatten().filter(|it| it.context() == context && !it.name().is_empty());
+            records.extend(inside.map(|subject| record::mode(Some(subject), None)));
+        }
+        Ok(Decision { records, answer })
     }
 }
 

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Format, Registry, RegistryError, Request, Stored, Subject, Version};
 use crate::SchemaType;
+use crate::avro::AvroSchema;
 
 /// Longest list of whole schemas in one answer; `offset` gives the next ones.
 const SCHEMAS_MAX: usize = 1_000;
@@ -23,6 +24,11 @@ pub(super) fn add_parts(answer: &mut Value, stored: &Stored) {
             answer[name] = part.clone();
         }
     }
+}
+
+fn has_rule(stored: &Stored, rule_type: &str) -> bool {
+    let lists = stored.rule_set.iter().filter_map(Value::as_object).flat_map(|rule_set| rule_set.values());
+    lists.filter_map(Value::as_array).flatten().any(|rule| rule["type"] == rule_type)
 }
 
 /// A version, as most routes answer it.
@@ -66,9 +72,14 @@ impl Registry {
                 let text = self.text_of(subject, stored, *format)?;
                 Ok(described(subject, number, version.id, stored, text))
             }
-            Request::ReferencedBy { subject, version } => {
+            Request::SignedVersions { subject } => self.signed_versions(subject),
+            Request::MaxId { subject } => {
+                let context = self.contexts.get(subject.as_ref().map_or(".", Subject::context));
+                Ok(context.map_or(0, |context| context.id_max).into())
+            }
+            Request::ReferencedBy { subject, version, deleted } => {
                 let (number, _) = self.version(subject, *version, true)?;
-                Ok(self.referenced_by(subject, number).into_iter().collect())
+                Ok(self.referenced_by(subject, number, *deleted).into_iter().collect())
             }
             Request::Lookup { subject, schema, normalize, deleted } => {
                 self.lookup(subject, schema, *normalize, *deleted)
@@ -89,9 +100,9 @@ impl Registry {
                     |(subject, number): (&Subject, i32)| json!({"subject": subject.to_string(), "version": number});
                 Ok(places.into_iter().map(place).collect())
             }
-            Request::Schemas { prefix, deleted, latest_only, offset, limit } => {
+            Request::Schemas { prefix, deleted, latest_only, offset, limit, rule_type } => {
                 let subjects = self.with_prefix(prefix.as_deref()).filter(|subject| is_visible(subject));
-                Ok(self.schemas(subjects, *deleted, *latest_only, *offset, *limit))
+                Ok(self.schemas(subjects, *deleted, *latest_only, rule_type.as_deref(), *offset, *limit))
             }
             Request::Contexts => {
                 let names: BTreeSet<&str> = self.contexts.keys().map(|name| &**name).chain(["."]).collect();
@@ -104,6 +115,11 @@ impl Registry {
             Request::Mode { subject, default_to_global } => self.read_mode(subject.as_ref(), *default_to_global),
             _ => Err(RegistryError::new(50001, "a write request reached the read path")),
         }
+    }
+
+    fn signed_versions(&self, subject: &Subject) -> Result<Value, RegistryError> {
+        let versions = self.versions(subject).ok_or_else(|| RegistryError::no_subject(subject))?;
+        Ok(versions.iter().map(|(number, version)| if version.is_deleted { -number } else { *number }).collect())
     }
 
     fn seen(&self, subject: &Subject, deleted: bool, deleted_only: bool) -> impl Iterator<Item = (&i32, &Version)> {
@@ -131,12 +147,17 @@ impl Registry {
     }
 
     fn text_of(&self, subject: &Subject, stored: &Stored, format: Format) -> Result<String, RegistryError> {
-        match format {
-            Format::Serialized if stored.schema_type == SchemaType::Protobuf => {
-                Ok(self.parsed(subject, stored)?.serialized().unwrap_or_else(|| stored.text.clone()))
+        let formatted = match (format, stored.schema_type) {
+            (Format::Serialized, SchemaType::Protobuf) => self.parsed(subject, stored)?.serialized(),
+            (Format::IgnoreExtensions, SchemaType::Protobuf) => self.parsed(subject, stored)?.without_extensions(),
+            (Format::Resolved, SchemaType::Avro) if !stored.references.is_empty() => {
+                let resolved = AvroSchema::resolved(&stored.text, &self.dependencies(subject, &stored.references)?);
+                Some(resolved.map_err(RegistryError::invalid)?.canonical())
             }
-            Format::Serialized | Format::Canonical => Ok(stored.text.clone()),
-        }
+            // As in Confluent's registry, the format of another schema type has no effect.
+            _ => None,
+        };
+        Ok(formatted.unwrap_or_else(|| stored.text.clone()))
     }
 
     fn schema_alone(&self, subject: &Subject, stored: &Stored, format: Format) -> Result<Value, RegistryError> {
@@ -183,6 +204,7 @@ impl Registry {
         subjects: impl Iterator<Item = &'a Subject>,
         deleted: bool,
         latest_only: bool,
+        rule_type: Option<&str>,
         offset: usize,
         limit: Option<usize>,
     ) -> Value {
@@ -192,6 +214,12 @@ impl Registry {
             let seen: Vec<_> = if latest_only { seen.last().into_iter().collect() } else { seen.collect() };
             all.extend(seen.into_iter().map(|(number, version)| (subject, *number, version.id)));
         }
+        if let Some(rule_type) = rule_type {
+            all.retain(|(subject, _, id)| {
+                self.stored(subject.context(), *id).is_some_and(|it| has_rule(it, rule_type))
+            });
+        }
+
         let limit = limit.unwrap_or(SCHEMAS_MAX).min(SCHEMAS_MAX);
         let page = all.into_iter().skip(offset).take(limit);
         let describe = |(subject, number, id): (&Subject, i32, i32)| {

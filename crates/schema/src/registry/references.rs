@@ -70,7 +70,7 @@ impl Registry {
             }
             let (subject, _, version) = self.referred(from, reference)?;
             let stored = self.stored(subject.context(), version.id).ok_or_else(RegistryError::no_schema)?;
-            // What is registered refers to older schemas only, so this ends.
+            // Each name is followed once, so this ends even if imported schemas refer to each other.
             self.collect(&subject, &stored.references, names, found)?;
             found.push(Dependency { name: reference.name.clone(), text: stored.text.clone() });
         }
@@ -83,11 +83,11 @@ impl Registry {
         Schema::parse_stored(stored.schema_type, &stored.text, &dependencies).map_err(RegistryError::invalid)
     }
 
-    /// Ids of the schemas that use this version.
-    pub(super) fn referenced_by(&self, subject: &Subject, number: i32) -> BTreeSet<i32> {
+    /// Ids of the schemas that use this version; with `deleted`, soft-deleted ones too.
+    pub(super) fn referenced_by(&self, subject: &Subject, number: i32, deleted: bool) -> BTreeSet<i32> {
         let mut ids = BTreeSet::new();
         for (from, versions) in self.in_context(subject.context()) {
-            for version in versions.values().filter(|version| !version.is_deleted) {
+            for version in versions.values().filter(|version| deleted || !version.is_deleted) {
                 let Some(stored) = self.stored(from.context(), version.id) else { continue };
                 let uses = |reference: &Reference| {
                     reference.version == number && from.beside(&reference.subject).is_ok_and(|named| named == *subject)
@@ -103,7 +103,7 @@ impl Registry {
     /// # Errors
     /// When others use the version.
     pub(super) fn check_unused(&self, subject: &Subject, number: i32) -> Result<(), RegistryError> {
-        let ids = self.referenced_by(subject, number);
+        let ids = self.referenced_by(subject, number, false);
         if ids.is_empty() {
             return Ok(());
         }

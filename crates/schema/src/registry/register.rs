@@ -20,6 +20,7 @@ impl Registry {
         subject: &Subject,
         new: &NewSchema,
         normalize: bool,
+        force: bool,
     ) -> Result<Decision, RegistryError> {
         if subject.name().is_empty() {
             return Err(RegistryError::new(42208, "The specified subject '' is not a valid subject: it is empty"));
@@ -49,7 +50,7 @@ impl Registry {
         if !is_import {
             self.check_valid(subject, &candidate)?;
         }
-        if previous.is_some() {
+        if previous.is_some() && !force {
             let differences = self.differences(subject, candidate.schema()?)?;
             if !differences.is_empty() {
                 return Err(self.incompatible(subject, &differences));

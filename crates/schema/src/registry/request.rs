@@ -74,6 +74,10 @@ pub enum Format {
     Canonical,
     /// Protobuf as a FileDescriptorProto in base64.
     Serialized,
+    /// Avro with the types of its references written out.
+    Resolved,
+    /// Protobuf without extensions and custom options.
+    IgnoreExtensions,
 }
 
 /// What can be set for a subject, for a context or for all. What is not given stays.
@@ -95,27 +99,121 @@ pub struct Settings {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub enum Request {
-    Subjects { prefix: Option<String>, deleted: bool, deleted_only: bool },
-    Versions { subject: Subject, deleted: bool, deleted_only: bool },
-    Version { subject: Subject, version: VersionChoice, deleted: bool, format: Format },
-    ReferencedBy { subject: Subject, version: VersionChoice },
-    Lookup { subject: Subject, schema: NewSchema, normalize: bool, deleted: bool },
-    SchemaById { id: i32, subject: Option<Subject>, format: Format },
-    SubjectsOf { id: i32, subject: Option<Subject>, deleted: bool },
-    VersionsOf { id: i32, subject: Option<Subject>, deleted: bool },
-    SchemaByGuid { guid: String, format: Format },
-    Schemas { prefix: Option<String>, deleted: bool, latest_only: bool, offset: usize, limit: Option<usize> },
+    Subjects {
+        prefix: Option<String>,
+        deleted: bool,
+        deleted_only: bool,
+    },
+    Versions {
+        subject: Subject,
+        deleted: bool,
+        deleted_only: bool,
+    },
+    Version {
+        subject: Subject,
+        version: VersionChoice,
+        deleted: bool,
+        format: Format,
+    },
+    /// Soft-deleted versions too, as negative numbers.
+    SignedVersions {
+        subject: Subject,
+    },
+    ReferencedBy {
+        subject: Subject,
+        version: VersionChoice,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        deleted: bool,
+    },
+    /// The highest id of the subject's context.
+    MaxId {
+        subject: Option<Subject>,
+    },
+    Lookup {
+        subject: Subject,
+        schema: NewSchema,
+        normalize: bool,
+        deleted: bool,
+    },
+    SchemaById {
+        id: i32,
+        subject: Option<Subject>,
+        format: Format,
+    },
+    SubjectsOf {
+        id: i32,
+        subject: Option<Subject>,
+        deleted: bool,
+    },
+    VersionsOf {
+        id: i32,
+        subject: Option<Subject>,
+        deleted: bool,
+    },
+    SchemaByGuid {
+        guid: String,
+        format: Format,
+    },
+    Schemas {
+        prefix: Option<String>,
+        deleted: bool,
+        latest_only: bool,
+        offset: usize,
+        limit: Option<usize>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rule_type: Option<String>,
+    },
     Contexts,
-    Compatible { subject: Subject, version: Option<VersionChoice>, schema: NewSchema, normalize: bool, verbose: bool },
-    Config { subject: Option<Subject>, default_to_global: bool },
-    Mode { subject: Option<Subject>, default_to_global: bool },
-    Register { subject: Subject, schema: NewSchema, normalize: bool },
-    DeleteSubject { subject: Subject, permanent: bool },
-    DeleteVersion { subject: Subject, version: VersionChoice, permanent: bool },
-    SetConfig { subject: Option<Subject>, settings: Settings },
-    DeleteConfig { subject: Option<Subject> },
-    SetMode { subject: Option<Subject>, mode: String, force: bool },
-    DeleteMode { subject: Option<Subject> },
+    Compatible {
+        subject: Subject,
+        version: Option<VersionChoice>,
+        schema: NewSchema,
+        normalize: bool,
+        verbose: bool,
+    },
+    Config {
+        subject: Option<Subject>,
+        default_to_global: bool,
+    },
+    Mode {
+        subject: Option<Subject>,
+        default_to_global: bool,
+    },
+    Register {
+        subject: Subject,
+        schema: NewSchema,
+        normalize: bool,
+        /// Skips the compatibility check.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        force: bool,
+    },
+    DeleteSubject {
+        subject: Subject,
+        permanent: bool,
+    },
+    DeleteVersion {
+        subject: Subject,
+        version: VersionChoice,
+        permanent: bool,
+    },
+    SetConfig {
+        subject: Option<Subject>,
+        settings: Settings,
+    },
+    DeleteConfig {
+        subject: Option<Subject>,
+    },
+    SetMode {
+        subject: Option<Subject>,
+        mode: String,
+        force: bool,
+    },
+    DeleteMode {
+        subject: Option<Subject>,
+        /// Also deletes the modes of the subjects in a context.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        recursive: bool,
+    },
 }
 
 impl Request {
@@ -137,10 +235,16 @@ impl Request {
     /// Whether a schema has to be read and compared for it, which takes milliseconds.
     #[must_use]
     pub fn is_long(&self) -> bool {
-        matches!(
-            self,
-            Request::Lookup { .. } | Request::Register { .. } | Request::Compatible { .. } | Request::Schemas { .. }
-        )
+        match self {
+            Request::Lookup { .. }
+            | Request::Register { .. }
+            | Request::Compatible { .. }
+            | Request::Schemas { .. } => true,
+            Request::Version { format, .. }
+            | Request::SchemaById { format, .. }
+            | Request::SchemaByGuid { format, .. } => *format != Format::Canonical,
+            _ => false,
+        }
     }
 
     /// The subject that it is about.
@@ -149,6 +253,7 @@ impl Request {
         match self {
             Request::Versions { subject, .. }
             | Request::Version { subject, .. }
+            | Request::SignedVersions { subject }
             | Request::ReferencedBy { subject, .. }
             | Request::Lookup { subject, .. }
             | Request::Compatible { subject, .. }
@@ -156,6 +261,7 @@ impl Request {
             | Request::DeleteSubject { subject, .. }
             | Request::DeleteVersion { subject, .. } => Some(subject),
             Request::SchemaById { subject, .. }
+            | Request::MaxId { subject }
             | Request::SubjectsOf { subject, .. }
             | Request::VersionsOf { subject, .. }
             | Request::Config { subject, .. }
@@ -163,7 +269,7 @@ impl Request {
             | Request::SetConfig { subject, .. }
             | Request::DeleteConfig { subject }
             | Request::SetMode { subject, .. }
-            | Request::DeleteMode { subject } => subject.as_ref(),
+            | Request::DeleteMode { subject, .. } => subject.as_ref(),
             Request::Subjects { .. } | Request::Schemas { .. } | Request::SchemaByGuid { .. } | Request::Contexts => {
                 None
             }

@@ -69,8 +69,11 @@ impl Subject {
         Subject { context: self.shared_context(), name: "".into() }
     }
 
-    /// The same name in the context of `self`, unless `text` names another context.
-    pub(super) fn beside(&self, text: &str) -> Result<Subject, RegistryError> {
+    /// The subject `text` in the context of `self`, unless it names another context.
+    ///
+    /// # Errors
+    /// `text` is not the name of a subject.
+    pub fn beside(&self, text: &str) -> Result<Subject, RegistryError> {
         let subject = Subject::parse(text)?;
         Ok(if text.starts_with(":.") {
             subject

@@ -7,13 +7,13 @@ use super::*;
 
 /// A registry whose records are kept, as a topic keeps them.
 #[derive(Default)]
-struct Book {
+pub(super) struct Book {
     registry: Registry,
     log: Vec<SchemaRecord>,
 }
 
 impl Book {
-    fn ask(&mut self, request: Request) -> Result<Value, RegistryError> {
+    pub(super) fn ask(&mut self, request: Request) -> Result<Value, RegistryError> {
         self.ask_after_restores(&request, 0)
     }
 
@@ -40,7 +40,12 @@ impl Book {
     }
 
     fn register(&mut self, name: &str, schema: &Value) -> Result<Value, RegistryError> {
-        self.ask(Request::Register { subject: subject(name), schema: json_schema(schema), normalize: false })
+        self.ask(Request::Register {
+            subject: subject(name),
+            schema: json_schema(schema),
+            normalize: false,
+            force: false,
+        })
     }
 
     fn code(&mut self, request: Request) -> i32 {
@@ -48,7 +53,7 @@ impl Book {
     }
 }
 
-fn subject(name: &str) -> Subject {
+pub(super) fn subject(name: &str) -> Subject {
     Subject::parse(name).unwrap()
 }
 
@@ -182,12 +187,12 @@ fn what_others_use_is_not_deleted() {
         references: Some(vec![reference(version)]),
         ..json_schema(&json!({"type": "object", "properties": {"p": {"$ref": "part.json"}}}))
     };
-    let register = |schema| Request::Register { subject: subject("whole"), schema, normalize: false };
+    let register = |schema| Request::Register { subject: subject("whole"), schema, normalize: false, force: false };
     let error = book.ask(register(with(2))).unwrap_err();
     assert!(error.code == 42201 && error.message.contains("version 2 of the subject \"part\""), "{error}");
     assert_eq!(book.ask(register(with(-1))).unwrap()["references"][0]["version"], 1);
     assert_eq!(book.code(delete("part", false)), 42206);
-    let by = Request::ReferencedBy { subject: subject("part"), version: VersionChoice::Latest };
+    let by = Request::ReferencedBy { subject: subject("part"), version: VersionChoice::Latest, deleted: false };
     assert_eq!(book.ask(by).unwrap(), json!([2]));
     book.ask(delete("whole", false)).unwrap();
     book.ask(delete("part", false)).unwrap();
@@ -201,6 +206,7 @@ fn schemas_keep_their_ids_when_they_are_imported() {
         subject: subject("s"),
         schema: NewSchema { id: Some(id), version: Some(4), ..schema.clone() },
         normalize: false,
+        force: false,
     };
     assert_eq!(book.code(register(40)), 42205);
     book.ask(Request::SetMode { subject: None, mode: "import".to_owned(), force: false }).unwrap();
@@ -237,7 +243,12 @@ fn the_first_change_after_a_restore_skips_ids_in_every_context_for_good() {
     book.register("kept", &schema("a")).unwrap();
     book.register("obsolete", &schema("b")).unwrap();
 
-    let known = Request::Register { subject: subject("kept"), schema: json_schema(&schema("a")), normalize: false };
+    let known = Request::Register {
+        subject: subject("kept"),
+        schema: json_schema(&schema("a")),
+        normalize: false,
+        force: false,
+    };
     assert_eq!(book.ask_after_restores(&known, 1).unwrap()["id"], 1);
     assert_eq!(book.log.len(), 2, "a read-only registry must still return a known schema's id");
 

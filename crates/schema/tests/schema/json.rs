@@ -29,7 +29,7 @@ fn what_is_wrong_is_told_with_its_place() {
         ("[1]", "the schema: a JSON Schema is an object"),
         (r#"{"type": "strin"}"#, "/type: \"strin\" is not a type; use null, boolean"),
         (r#"{"properties": {"a": {"minimum": "5"}}}"#, "/properties/a/minimum: \"5\" is not of type \"number\""),
-        (r#"{"$schema": "http://example.org/x"}"#, "/$schema: \"http://example.org/x\" is not a known draft"),
+        (r#"{"$schema": "http://example.org/x", "type": "strin"}"#, "/type: \"strin\" is not a type"),
         (r#"{"pattern": "(?=a"}"#, "is not a usable regular expression"),
         (r#"{"pattern": "(?=a)", "minimum": "5"}"#, "/minimum"),
         (r#"{"pattern": "(a"}"#, "/pattern: \"(a\" is not a usable regular expression"),

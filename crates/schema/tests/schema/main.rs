@@ -4,6 +4,8 @@ mod avro;
 #[cfg(feature = "avro-oracle")]
 mod avro_oracle;
 mod fields;
+mod foreign_input;
+mod foreign_schemas;
 mod json;
 mod proof;
 mod protobuf;
