@@ -35,7 +35,8 @@ pub(super) fn subjects(pages: &Pages) -> Result<Vec<Subject>, String> {
     let mut subjects = Vec::new();
     loop {
         let offset = subjects.len();
-        let request = Request::Schemas { prefix: None, deleted: false, latest_only: true, offset, limit: None };
+        let request =
+            Request::Schemas { prefix: None, deleted: false, latest_only: true, offset, limit: None, rule_type: None };
         let page = ask(pages, request).map_err(|error| error.message)?;
         subjects.extend(page.as_array().into_iter().flatten().map(subject_of));
         if subjects.len() == offset {
@@ -62,7 +63,7 @@ pub(super) fn one(pages: &Pages, name: &str, version: Option<i32>, with: Option<
         Ok::<_, String>((i64::from(with), laid_out(&text(&ask(at(VersionChoice::Number(with)))?["schema"]))))
     });
     let versions = ask(Request::Versions { subject: subject.clone(), deleted: false, deleted_only: false })?;
-    let used_by = ask(Request::ReferencedBy { subject: subject.clone(), version: choice })?;
+    let used_by = ask(Request::ReferencedBy { subject: subject.clone(), version: choice, deleted: false })?;
     let config = ask(Request::Config { subject: Some(subject.clone()), default_to_global: true })?;
     let numbers = |value: &Value| value.as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
     let uses = described["references"].as_array().into_iter().flatten();
@@ -111,7 +112,7 @@ pub(super) fn register(
         ..NewSchema::default()
     };
     if executes {
-        let request = Request::Register { subject, schema: new, normalize: false };
+        let request = Request::Register { subject, schema: new, normalize: false, force: false };
         let answer = ask(pages, request).map_err(refused)?;
         return Ok(Effect {
             says: vec![format!("Registered for {name} with schema id {}.", answer["id"])],

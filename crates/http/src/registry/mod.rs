@@ -8,6 +8,7 @@ mod answer;
 mod media_type;
 pub(crate) mod query;
 mod routes;
+mod shape;
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -26,7 +27,7 @@ use crate::accept::Peer;
 use crate::body::{BodyCharge, BodyLimits};
 use crate::guard::credentials;
 use crate::{Caller, Resource, host};
-use answer::{fail, refuse, text, value};
+use answer::{fail, refuse, value};
 use query::Query;
 use routes::Route;
 
@@ -151,12 +152,7 @@ async fn respond(site: Site, peer: Peer, request: Request) -> Response {
         Route::ValidatingTopics(subject) => return value(&serde_json::json!(session.validating_topics(&subject))),
         Route::Ask(question, shape) => (question, shape),
     };
-    match (session.execute(question).await, shape) {
-        (Ok(answer), routes::Shape::Whole) => value(&answer),
-        (Ok(answer), routes::Shape::Page(page)) => value(&page.of(answer)),
-        (Ok(answer), routes::Shape::SchemaAlone) => text(answer["schema"].as_str().unwrap_or_default()),
-        (Err(refusal), _) => refuse(refusal),
-    }
+    shape.respond(&*session, question).await.unwrap_or_else(refuse)
 }
 
 /// Browsers say where a page comes from that has them send something, and let it send some types of content without a question.

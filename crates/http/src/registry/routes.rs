@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use stream_schema::registry::{Format, RegistryError, Request, Subject, VersionChoice};
 
 use super::query::{Page, Query, percent_decode};
+use super::shape::Shape;
 
 /// What a request comes to.
 #[derive(Debug, PartialEq)]
@@ -18,16 +19,6 @@ pub(super) enum Route {
     /// Which topics validate with a subject.
     ValidatingTopics(Subject),
     Ask(Request, Shape),
-}
-
-/// What of an answer is sent.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Shape {
-    Whole,
-    /// The text of the schema as it is.
-    SchemaAlone,
-    /// A part of a list.
-    Page(Page),
 }
 
 /// As `/v1/metadata/id` tells it.
@@ -68,7 +59,10 @@ pub(super) fn find(method: &Method, path: &str, query: &Query, body: &[u8]) -> R
             Ok(Route::Fixed(json!([])))
         }
         ("GET", ["associations", "resources", _, topic]) => Ok(Route::SubjectOf((*topic).to_owned())),
-        ("GET", ["contexts"]) => paged(Request::Contexts, query),
+        ("GET", ["contexts"]) => {
+            let prefix = query.text("contextPrefix").unwrap_or_default().to_owned();
+            Ok(Route::Ask(Request::Contexts, Shape::Prefixed(prefix, Box::new(query.page()?))))
+        }
         ("GET", ["schemas", rest @ ..]) => schemas(rest, query),
         (_, ["subjects", rest @ ..]) => subjects(method, rest, query, body),
         ("POST", ["compatibility", "subjects", subject, "versions", rest @ ..]) if rest.len() < 2 => {
@@ -111,7 +105,17 @@ fn scope(rest: &[&str]) -> Result<Option<Subject>, RegistryError> {
 }
 
 fn format(query: &Query) -> Format {
-    if query.text("format") == Some("serialized") { Format::Serialized } else { Format::Canonical }
+    match query.text("format").unwrap_or_default().to_ascii_lowercase().as_str() {
+        "serialized" => Format::Serialized,
+        "resolved" => Format::Resolved,
+        "ignore_extensions" => Format::IgnoreExtensions,
+        _ => Format::Canonical,
+    }
+}
+
+fn extended(query: &Query, has_max_id: bool) -> Shape {
+    let qualifies_references = query.text("referenceFormat").is_some_and(|name| name.eq_ignore_ascii_case("qualified"));
+    Shape::Extended { has_max_id, qualifies_references }
 }
 
 fn schemas(rest: &[&str], query: &Query) -> Result<Route, RegistryError> {
@@ -124,9 +128,12 @@ fn schemas(rest: &[&str], query: &Query) -> Result<Route, RegistryError> {
             let prefix = query.text("subjectPrefix").map(str::to_owned);
             let Page { offset, limit } = query.page()?;
             let latest_only = query.is_set("latestOnly");
-            (Request::Schemas { prefix, deleted, latest_only, offset, limit }, Shape::Whole)
+            let rule_type = query.text("ruleType").map(str::to_owned);
+            (Request::Schemas { prefix, deleted, latest_only, offset, limit, rule_type }, Shape::Whole)
         }
-        ["ids", id] => (Request::SchemaById { id: number(id)?, subject, format }, Shape::Whole),
+        ["ids", id] => {
+            (Request::SchemaById { id: number(id)?, subject, format }, extended(query, query.is_set("fetchMaxId")))
+        }
         ["ids", id, "schema"] => (Request::SchemaById { id: number(id)?, subject, format }, Shape::SchemaAlone),
         ["ids", id, "subjects"] => {
             (Request::SubjectsOf { id: number(id)?, subject, deleted }, Shape::Page(query.page()?))
@@ -151,12 +158,22 @@ fn subjects(method: &Method, rest: &[&str], query: &Query, body: &[u8]) -> Resul
     let subject = Subject::parse(name)?;
     let version = |text| VersionChoice::parse(text);
     let request = match (method.as_str(), rest) {
-        ("POST", []) => Request::Lookup { subject, schema: read(body)?, normalize, deleted },
+        ("POST", []) => {
+            let request = Request::Lookup { subject, schema: read(body)?, normalize, deleted };
+            return Ok(Route::Ask(request, Shape::Formatted(format(query))));
+        }
         ("DELETE", []) => Request::DeleteSubject { subject, permanent },
+        ("GET", ["versions"]) if query.is_set("deletedAsNegative") => {
+            return paged(Request::SignedVersions { subject }, query);
+        }
         ("GET", ["versions"]) => return paged(Request::Versions { subject, deleted, deleted_only }, query),
-        ("POST", ["versions"]) => Request::Register { subject, schema: read(body)?, normalize },
+        ("POST", ["versions"]) => {
+            let request = Request::Register { subject, schema: read(body)?, normalize, force: query.is_set("force") };
+            return Ok(Route::Ask(request, Shape::Formatted(format(query))));
+        }
         ("GET", ["versions", number]) => {
-            Request::Version { subject, version: version(number)?, deleted, format: format(query) }
+            let request = Request::Version { subject, version: version(number)?, deleted, format: format(query) };
+            return Ok(Route::Ask(request, extended(query, false)));
         }
         ("DELETE", ["versions", number]) => Request::DeleteVersion { subject, version: version(number)?, permanent },
         ("GET", ["versions", number, "schema"]) => {
@@ -164,7 +181,7 @@ fn subjects(method: &Method, rest: &[&str], query: &Query, body: &[u8]) -> Resul
             return Ok(Route::Ask(request, Shape::SchemaAlone));
         }
         ("GET", ["versions", number, "referencedby"]) => {
-            return paged(Request::ReferencedBy { subject, version: version(number)? }, query);
+            return paged(Request::ReferencedBy { subject, version: version(number)?, deleted }, query);
         }
         (_, [] | ["versions"] | ["versions", _]) => return Err(no_such_method()),
         _ => return Err(missing()),
@@ -190,7 +207,7 @@ fn mode(method: &Method, subject: Option<Subject>, query: &Query, body: &[u8]) -
             let mode = body["mode"].as_str().unwrap_or_default().to_owned();
             Request::SetMode { subject, mode, force: query.is_set("force") }
         }
-        "DELETE" => Request::DeleteMode { subject },
+        "DELETE" => Request::DeleteMode { subject, recursive: query.is_set("recursive") },
         _ => return Err(no_such_method()),
     };
     Ok(Route::Ask(request, Shape::Whole))
@@ -219,6 +236,19 @@ mod tests {
         assert_eq!(find_text("GET", "/schemas/ids/7/schema", ""), Ok(Route::Ask(by_id, Shape::SchemaAlone)));
         let deleted = Request::DeleteConfig { subject: Some(subject(":.team:")) };
         assert_eq!(find_text("DELETE", "/config/:.team:", ""), whole(deleted));
+    }
+
+    #[test]
+    fn formats_are_read_in_any_case_and_unknown_ones_are_ignored() {
+        for (name, format) in [
+            ("RESOLVED", Format::Resolved),
+            ("ignore_extensions", Format::IgnoreExtensions),
+            ("other&unknown=1", Format::Canonical),
+        ] {
+            let by_id = Request::SchemaById { id: 7, subject: None, format };
+            let route = find_text("GET", &format!("/schemas/ids/7/schema?format={name}"), "");
+            assert_eq!(route, Ok(Route::Ask(by_id, Shape::SchemaAlone)));
+        }
     }
 
     #[test]

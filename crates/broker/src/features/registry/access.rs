@@ -33,7 +33,10 @@ impl RegistryUser {
             | Request::DeleteConfig { .. }
             | Request::SetMode { .. }
             | Request::DeleteMode { .. } => Operation::AlterConfigs,
-            Request::SchemaById { .. } | Request::SubjectsOf { .. } | Request::VersionsOf { .. } => return Ok(()),
+            Request::SchemaById { .. }
+            | Request::MaxId { .. }
+            | Request::SubjectsOf { .. }
+            | Request::VersionsOf { .. } => return Ok(()),
             _ => Operation::Describe,
         };
         if self.reads_reference(schemas, request).await {
@@ -47,9 +50,21 @@ impl RegistryUser {
             None if request.is_change() && !may(ResourceType::Cluster, ResourceType::CLUSTER_NAME) => {
                 "the cluster, and so not what is set for all subjects".to_owned()
             }
-            _ => return self.authorize_imported_id(request),
+            _ => return self.authorize_force(request).and_then(|()| self.authorize_imported_id(request)),
         };
         Err(RegistryError::new(40301, format!("{} may not {operation} {denied}", self.session.principal)))
+    }
+
+    /// Skipping the compatibility check needs what turning it off needs.
+    fn authorize_force(&self, request: &Request) -> Result<(), RegistryError> {
+        let Request::Register { subject, force: true, .. } = request else { return Ok(()) };
+        let topic = subject.topic();
+        if self.authorization.may(&self.session, Operation::AlterConfigs, ResourceType::Topic, topic) {
+            return Ok(());
+        }
+
+        let message = format!("{} needs AlterConfigs on the topic {topic} for force=true", self.session.principal);
+        Err(RegistryError::new(40301, message))
     }
 
     fn authorize_imported_id(&self, request: &Request) -> Result<(), RegistryError> {

@@ -15,7 +15,7 @@ impl Schemas {
         user: &RegistryUser,
         request: &Request,
     ) -> Result<Option<Value>, RegistryError> {
-        let Request::Register { subject, schema, normalize } = request else { return Ok(None) };
+        let Request::Register { subject, schema, normalize, .. } = request else { return Ok(None) };
         if user.has_permission(Operation::AlterConfigs, subject) {
             return Ok(None);
         }

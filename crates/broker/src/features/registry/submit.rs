@@ -73,7 +73,11 @@ fn intended(request: &Request) -> String {
 fn changed(request: &Request, response: &Value) -> String {
     let subject = subject(request);
     match request {
-        Request::Register { .. } => format!("{subject} version={} id={}", response["version"], response["id"]),
+        Request::Register { force, .. } => {
+            let force = if *force { " force=true" } else { "" };
+            format!("{subject} version={} id={}{force}", response["version"], response["id"])
+        }
+        Request::DeleteMode { recursive: true, .. } => format!("{subject} recursive=true"),
         Request::DeleteSubject { permanent, .. } | Request::DeleteVersion { permanent, .. } => {
             format!("{subject} versions={response} permanent={permanent}")
         }
