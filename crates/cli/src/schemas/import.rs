@@ -5,16 +5,20 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{Registry, RegistryError, SchemaVersion, VersionChoice};
+use stream_client::{Registry, SchemaVersion, VersionChoice};
+use stream_schema::registry::validation_problems;
 
 use crate::error::{CliError, Tried};
-use crate::output::{print, print_json};
+use crate::output::{escaped, print, print_json};
 use crate::registry::{RegistryArguments, print_address, registry};
 
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream schemas import http://old-registry:8081 --dry-run
   hanzo-stream schemas import https://old-registry --source-config old.props";
+
+const INVALID_SCHEMA: i64 = 42201;
+const INVALID_SUBJECT: i64 = 42208;
 
 /// Arguments of `schemas import`.
 #[derive(Debug, Args)]
@@ -36,6 +40,31 @@ pub struct ImportArguments {
 /// A version with the registry's whole response, which also has its metadata and rules.
 type Described = (SchemaVersion, Value);
 
+/// A version that the report names.
+struct Problem {
+    subject: String,
+    version: i32,
+    id: i32,
+    reason: String,
+    /// Whether the subject's name was refused, so that it cannot have a compatibility level either.
+    has_invalid_subject: bool,
+}
+
+impl Problem {
+    fn new(of: &SchemaVersion, reason: String) -> Problem {
+        Problem { subject: of.subject.clone(), version: of.version, id: of.id, reason, has_invalid_subject: false }
+    }
+
+    fn json(&self) -> Value {
+        json!({"subject": self.subject, "version": self.version, "id": self.id, "reason": self.reason})
+    }
+
+    fn line(&self, verdict: &str) -> String {
+        let Problem { subject, version, id, reason, .. } = self;
+        format!("{verdict}: {} version {version}, id {id}: {}\n", escaped(subject), escaped(reason))
+    }
+}
+
 pub(crate) async fn run(arguments: ImportArguments) -> Result<(), CliError> {
     let source =
         registry(Some(&arguments.source), arguments.source_config.as_deref(), arguments.registry.connection.timeout)?;
@@ -55,33 +84,53 @@ pub(crate) async fn run(arguments: ImportArguments) -> Result<(), CliError> {
     let subjects: BTreeSet<String> = new.iter().map(|(version, _)| version.subject.clone()).collect();
     let deleted: BTreeSet<_> =
         new.iter().map(|(it, _)| (it.subject.clone(), it.version)).filter(|it| !live.contains(it)).collect();
+    let mut unusable = unusable(&new);
     new.retain(|(it, _)| !known.contains(&(&it.subject, it.version, it.id)));
+
+    let mut refused = Vec::new();
     if !arguments.dry_run {
-        import(&own, &new).await.tried(importing)?;
-        // Newest first, so that a schema goes before those that it references.
-        let mut undeleted = own.versions(false).await.tried(importing)?;
-        undeleted.sort_by_key(|it| std::cmp::Reverse(it.id));
-        for it in undeleted.iter().filter(|it| deleted.contains(&(it.subject.clone(), it.version))) {
-            own.delete(&it.subject, Some(VersionChoice::Number(it.version)), false).await.tried(importing)?;
-        }
-        for subject in subjects.iter().map(|subject| Some(subject.as_str())).chain([None]) {
+        refused = import(&own, &new).await?;
+        unusable.retain(|it| !refused.iter().any(|other| (&other.subject, other.version) == (&it.subject, it.version)));
+        delete(&own, &deleted).await?;
+
+        let is_absent = |subject: &str| refused.iter().any(|it| it.subject == subject && it.has_invalid_subject);
+        for subject in subjects.iter().filter(|it| !is_absent(it)).map(|it| Some(it.as_str())).chain([None]) {
             let level = source.level(subject).await.tried(reading)?;
             if let Some(level) = level.filter(|_| subject.is_some() || existing.is_empty()) {
-                own.set_level(subject, &level).await.tried(importing)?;
+                let tried = || format!("importing the compatibility level of {}", subject.unwrap_or("the registry"));
+                own.set_level(subject, &level).await.tried(tried)?;
             }
         }
     }
-    let (imported, present) = (new.len(), total - new.len());
+
+    let (imported, present) = (new.len() - refused.len(), total - new.len());
     if arguments.registry.is_json() {
-        return print_json(
-            &json!({"imported": imported, "present": present, "subjects": subjects.len(), "dry_run": arguments.dry_run}),
+        print_json(&json!({
+            "imported": imported, "present": present, "subjects": subjects.len(), "dry_run": arguments.dry_run,
+            "cannot_validate": unusable.iter().map(Problem::json).collect::<Value>(),
+            "refused": refused.iter().map(Problem::json).collect::<Value>(),
+        }))?;
+    } else {
+        let verb = if arguments.dry_run { "would import" } else { "imported" };
+        let mut report = format!(
+            "{verb} with their ids: versions {imported}, of subjects {}; here already: {present}\n",
+            subjects.len()
         );
+        report.extend(unusable.iter().map(|it| it.line("cannot validate or decode records")));
+        report.extend(refused.iter().map(|it| it.line("not imported")));
+        print(&report)?;
     }
-    let verb = if arguments.dry_run { "would import" } else { "imported" };
-    print(&format!(
-        "{verb} with their ids: versions {imported}, of subjects {}; here already: {present}\n",
-        subjects.len()
-    ))
+
+    if refused.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::refused(importing(), format!("versions that were refused: {}; all others are here", refused.len())))
+}
+
+/// The versions that this release cannot validate records with. They are imported all the same, because records name their ids.
+fn unusable(versions: &[Described]) -> Vec<Problem> {
+    let problems = validation_problems(&versions.iter().map(|(_, described)| described).collect::<Vec<_>>());
+    versions.iter().zip(problems).filter_map(|((version, _), reason)| Some(Problem::new(version, reason?))).collect()
 }
 
 /// The first version or id that stands for another schema here.
@@ -114,17 +163,39 @@ fn is_same_text(one: &str, other: &str) -> bool {
     }
 }
 
-async fn import(own: &Registry, new: &[Described]) -> Result<(), RegistryError> {
+/// Returns the versions that the registry refuses for what they are. Any other error would repeat, and ends the import.
+async fn import(own: &Registry, new: &[Described]) -> Result<Vec<Problem>, CliError> {
     let mut waiting: Vec<&Described> = new.iter().collect();
     waiting.sort_by_key(|(it, _)| (it.id, it.version));
     let mut missing: BTreeSet<_> = new.iter().map(|(it, _)| (&it.subject, it.version)).collect();
+    let mut refused = Vec::new();
     while !waiting.is_empty() {
-        // A schema follows its references, whatever their ids. In a cycle the registry reports the first that is missing.
+        // A schema follows its references, whatever their ids.
         let is_ready =
             |(it, _): &&Described| it.references.iter().all(|it| !missing.contains(&(&it.subject, it.version)));
         let (version, described) = waiting.remove(waiting.iter().position(is_ready).unwrap_or(0));
-        own.import(&version.subject, described).await?;
+
+        match own.import(&version.subject, described).await {
+            Err(error) if matches!(error.code(), Some(INVALID_SCHEMA | INVALID_SUBJECT)) => {
+                let has_invalid_subject = error.code() == Some(INVALID_SUBJECT);
+                refused.push(Problem { has_invalid_subject, ..Problem::new(version, error.to_string()) });
+            }
+            result => result.tried(|| format!("importing version {} of {}", version.version, version.subject))?,
+        }
         missing.remove(&(&version.subject, version.version));
+    }
+    Ok(refused)
+}
+
+/// Soft-deletes the versions that are deleted in the other registry.
+async fn delete(own: &Registry, deleted: &BTreeSet<(String, i32)>) -> Result<(), CliError> {
+    // Newest first, so that a schema goes before those that it references.
+    let mut undeleted = own.versions(false).await.tried(|| "importing schemas".to_owned())?;
+    undeleted.sort_by_key(|it| std::cmp::Reverse(it.id));
+
+    for it in undeleted.iter().filter(|it| deleted.contains(&(it.subject.clone(), it.version))) {
+        let tried = || format!("marking version {} of {} as deleted", it.version, it.subject);
+        own.delete(&it.subject, Some(VersionChoice::Number(it.version)), false).await.tried(tried)?;
     }
     Ok(())
 }

@@ -30,9 +30,17 @@ impl LinkedFile {
         let path = normalized(Path::new(name));
         let mut file = LinkedFile { path, subject: name.to_owned(), schema, dependencies: Vec::new() };
         let parsed = loop {
+            // Clients need each file under the name that the schema uses, even where the parser can do without it.
+            if let Some(error) = file.unnamed_reference()
+                && let Ok(linked) = file.resolve(&error, listed, LinkedFile::unnamed_reference)
+            {
+                file = linked;
+                continue;
+            }
+
             match file.parse() {
                 Ok(parsed) => break parsed,
-                Err(error) => file = file.resolve(&error, listed)?,
+                Err(error) => file = file.resolve(&error, listed, |linked| linked.parse().err())?,
             }
         };
         if file.schema.schema_type == SchemaType::Avro {
@@ -54,8 +62,20 @@ impl LinkedFile {
         Schema::parse_stored(self.schema.schema_type.name().parse()?, &self.schema.text, &self.dependencies)
     }
 
-    /// The file with one more reference, which provides the name that `error` misses.
-    fn resolve(&self, error: &SchemaError, listed: &[LinkedFile]) -> Result<LinkedFile, String> {
+    fn unnamed_reference(&self) -> Option<SchemaError> {
+        if self.schema.schema_type != SchemaType::Json {
+            return None;
+        }
+        Schema::check_reference_names(&self.schema.text, &self.dependencies).err()
+    }
+
+    /// The file with one more reference, which provides the name that `error` misses. `check` has found that error.
+    fn resolve(
+        &self,
+        error: &SchemaError,
+        listed: &[LinkedFile],
+        check: fn(&LinkedFile) -> Option<SchemaError>,
+    ) -> Result<LinkedFile, String> {
         let SchemaError::Reference { name: missing, .. } = error else { return Err(error.to_string()) };
         let address = missing.split('#').next().unwrap_or_default();
         if let Some(part) = self.find(address, listed).filter(|_| !self.refers_to(address)) {
@@ -65,10 +85,10 @@ impl LinkedFile {
         let mut problem = format!("{error}; the topic's references must list each file before those that use it");
         for part in listed.iter().filter(|part| !self.refers_to(&part.subject)) {
             let Ok(linked) = self.with(&part.subject, part) else { continue };
-            match linked.parse() {
-                Err(SchemaError::Reference { name, .. }) if name == *missing => {}
-                Ok(_) | Err(SchemaError::Reference { .. }) => return Ok(linked),
-                Err(other) => problem = other.to_string(),
+            match check(&linked) {
+                Some(SchemaError::Reference { name, .. }) if name == *missing => {}
+                None | Some(SchemaError::Reference { .. }) => return Ok(linked),
+                Some(other) => problem = other.to_string(),
             }
         }
         Err(problem)
