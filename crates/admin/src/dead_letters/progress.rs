@@ -498,7 +498,7 @@ mod tests {
     #[test]
     fn a_wave_stays_until_a_replay_of_its_topic_settles_it() {
         let offsets = [3, 64, 70].into_iter().collect();
-        let wave = Wave { topic: "usage".into(), partitions: 2, offsets, producer_id: 7, epoch: 1, run: None };
+        let wave = Wave { topic: "usage".into(), partitions: 2, offsets, producer_id: 7, run: None };
         let position = Position {
             done: [(0, 3)].into(),
             ahead: Some((0, [2, 4].into_iter().collect())),

@@ -32,8 +32,6 @@ pub(super) struct Sender<'a> {
     destinations: &'a BTreeMap<String, Destination>,
     /// Names this run, if it sends everything again.
     run: Option<String>,
-    /// The producer id and epoch of the last wave.
-    producer: Option<(i64, i16)>,
     /// Letters of one partition of the dead-letter topic.
     chunk: Vec<Letter>,
     chunk_bytes: usize,
@@ -61,7 +59,6 @@ impl<'a> Sender<'a> {
             due,
             destinations,
             run: due.is_again.then(|| format!("again-{:016x}", RandomState::new().hash_one(()))),
-            producer: None,
             chunk: Vec::new(),
             chunk_bytes: 0,
             unsettled: BTreeSet::new(),
@@ -134,13 +131,12 @@ impl<'a> Sender<'a> {
         batches: &mut Batches,
     ) -> Result<(), AdminError> {
         let letters: Vec<Letter> = batches.values_mut().filter_map(VecDeque::pop_front).flatten().collect();
-        let (producer_id, epoch) = self.next_epoch().await?;
+        let (producer_id, _) = self.client.init_producer_id().await.tried(|| "replaying dead letters".to_owned())?;
         let mut wave = Wave {
             topic: topic.to_owned(),
             partitions: destination.partitions,
             offsets: letters.iter().map(|letter| letter.offset).collect(),
-            producer_id,
-            epoch,
+            producer_id: producer_id.0,
             run: self.run.clone(),
         };
 
@@ -194,20 +190,6 @@ impl<'a> Sender<'a> {
 
     fn advance(&mut self, source: i32, end: i64) {
         self.position.done.insert(source, self.unsettled.first().copied().unwrap_or(end));
-    }
-
-    /// A producer without a transactional id may raise its own epoch (KIP-360).
-    async fn next_epoch(&mut self) -> Result<(i64, i16), AdminError> {
-        let next = match self.producer {
-            Some((id, epoch)) if epoch < i16::MAX - 1 => (id, epoch + 1),
-            _ => {
-                let identity = self.client.init_producer_id().await;
-                let (id, epoch) = identity.tried(|| "replaying dead letters".to_owned())?;
-                (id.0, epoch.0)
-            }
-        };
-        self.producer = Some(next);
-        Ok(next)
     }
 
     async fn commit(&self) -> Result<(), AdminError> {

@@ -1,6 +1,6 @@
 //! Dead letters that are produced together: at most one batch for each partition of one topic.
 //!
-//! Each wave has a producer epoch of its own, so each of its batches begins at sequence 0. The progress stores the wave before it is
+//! Each wave has a producer id of its own, so each of its batches begins at sequence 0. The progress stores the wave before it is
 //! sent. A later replay can then send the same batches, and the leaders drop those that they have.
 
 use std::collections::BTreeMap;
@@ -30,7 +30,6 @@ pub(super) struct Wave {
     /// The letters, in one partition of the dead-letter topic.
     pub(super) offsets: OffsetSet,
     pub(super) producer_id: i64,
-    pub(super) epoch: i16,
     /// Names the replay, if it sends everything again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) run: Option<String>,
@@ -66,7 +65,7 @@ impl Wave {
             for Delivery { partition, result, .. } in deliveries {
                 let rejection = match result {
                     Ok(_) => None,
-                    // The leader has a longer batch in this epoch, and that can only be the original.
+                    // The leader has a longer batch of this producer, and that can only be the original.
                     Err(error) if lacks_letters && error.code() == Some(ErrorCode::OutOfOrderSequenceNumber) => None,
                     Err(error) if is_rejection(&error) => Some(error),
                     Err(_) => continue,
@@ -100,7 +99,8 @@ impl Wave {
             linger: LINGER,
             ..ProducerOptions::default()
         };
-        let identity = (ProducerId(self.producer_id), ProducerEpoch(self.epoch));
+        // Any user of the group can store a wave, and a higher epoch would fence the producer that it names.
+        let identity = (ProducerId(self.producer_id), ProducerEpoch(0));
         let (sender, mut delivered) = mpsc::channel(batches.len());
         let on_delivery = move |delivery: Delivery| drop(sender.try_send(delivery));
         let mut producer = Producer::with_identity(client.clone(), options, identity, on_delivery);
@@ -123,7 +123,7 @@ impl Wave {
     }
 }
 
-/// Whether the batch is certainly not stored, and other records or another epoch may be accepted.
+/// Whether the batch is certainly not stored, and other records or another producer may be accepted.
 fn is_rejection(error: &ClientError) -> bool {
     use ErrorCode::{
         CorruptMessage, InvalidProducerEpoch, InvalidRecord, InvalidTimestamp, MessageTooLarge,
