@@ -77,21 +77,26 @@ impl Client {
         offsets: Range<i64>,
         bytes_max: usize,
     ) -> Result<PartitionRead, ClientError> {
-        let bytes_max = i32::try_from(bytes_max).unwrap_or(i32::MAX);
-        let fetch = FetchPartition {
-            partition,
-            fetch_offset: offsets.start,
-            partition_max_bytes: bytes_max,
-            ..FetchPartition::default()
-        };
-        let request = FetchRequest {
-            max_bytes: bytes_max,
-            topics: vec![FetchTopic { topic: topic.into(), partitions: vec![fetch], ..FetchTopic::default() }],
-            ..FetchRequest::default()
-        };
+        let request = fetch_request(topic, partition, offsets.start, bytes_max);
         let what = format!("partition {topic}-{partition}");
         self.on_leader(topic, partition, |leader| self.read_at(leader, (topic, partition), &request, &offsets, &what))
             .await
+    }
+
+    /// Reads the first batches of a range from one replica, which may be a follower (KIP-392).
+    ///
+    /// # Errors
+    /// Kafka's error for the partition, a corrupt batch, or when the broker does not respond. Nothing is retried.
+    pub async fn read_replica(
+        &self,
+        broker: i32,
+        (topic, partition): (&str, i32),
+        offsets: Range<i64>,
+        bytes_max: usize,
+    ) -> Result<PartitionRead, ClientError> {
+        let request = fetch_request(topic, partition, offsets.start, bytes_max);
+        let what = format!("partition {topic}-{partition}");
+        self.read_at(broker, (topic, partition), &request, &offsets, &what).await
     }
 
     async fn read_at(
@@ -150,6 +155,16 @@ impl Client {
             }
             tokio::time::sleep(pause).await;
         }
+    }
+}
+
+fn fetch_request(topic: &str, partition: i32, fetch_offset: i64, bytes_max: usize) -> FetchRequest {
+    let bytes_max = i32::try_from(bytes_max).unwrap_or(i32::MAX);
+    let fetch = FetchPartition { partition, fetch_offset, partition_max_bytes: bytes_max, ..FetchPartition::default() };
+    FetchRequest {
+        max_bytes: bytes_max,
+        topics: vec![FetchTopic { topic: topic.into(), partitions: vec![fetch], ..FetchTopic::default() }],
+        ..FetchRequest::default()
     }
 }
 

@@ -13,7 +13,7 @@ const BACKUP_REWRITE_MS: i64 = 7 * 24 * HOUR_MS;
 /// A place that an erasure does not reach.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct RemainingCopy {
-    /// `tombstone`, `journal`, `backup`, `archive`, `dead-letters`, `mirrors` or `set-aside`.
+    /// `tombstone`, `log-start`, `journal`, `backup`, `archive`, `dead-letters`, `mirrors` or `set-aside`.
     pub place: &'static str,
     /// When the copy goes by itself, in milliseconds since 1970; none if that depends on more than time.
     pub until: Option<i64>,
@@ -31,6 +31,15 @@ pub(super) fn list(plan: &ErasePlan, backup_retention_ms: Option<i64>, now: i64)
         let expiry = minute(now.saturating_add(settings.millis("delete.retention.ms").unwrap_or(0)));
         let text = format!("the key itself, until a compaction after {expiry}; an idle partition has none");
         add("tombstone", None, text);
+    }
+
+    if !plan.trimmed.is_empty() {
+        let text = format!(
+            "values below the log start of partition{} {}, which no client can read, until their segment is deleted",
+            if plan.trimmed.len() == 1 { "" } else { "s" },
+            crate::text::list(&plan.trimmed)
+        );
+        add("log-start", None, text);
     }
 
     // Times are shown without their seconds.

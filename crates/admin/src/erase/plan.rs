@@ -34,6 +34,10 @@ pub struct ErasePlan {
     pub(super) unwritable: Vec<Blocker>,
     /// The partitions with a value whose key could not be compared.
     pub(super) undecodable: Vec<Blocker>,
+    /// The followers that may have the key in a form that no other replica has shown.
+    pub(super) unread: Vec<Blocker>,
+    /// The partitions whose oldest segment may still have deleted records. Compaction and searches begin at the log start.
+    pub(super) trimmed: Vec<i32>,
 }
 
 /// What one partition has of the key.
@@ -52,6 +56,23 @@ pub(super) struct KeyForm {
     pub(super) bytes: Bytes,
     /// For its tombstone.
     pub(super) headers: Vec<RecordHeader>,
+}
+
+/// Finds the offsets that a log lacks.
+struct Gaps {
+    next: i64,
+    /// From the first missing offset to the last.
+    span: Option<Range<i64>>,
+}
+
+impl Gaps {
+    /// Takes the offsets that the log has, in their order, and then its end.
+    fn pass(&mut self, offset: i64) {
+        if offset > self.next {
+            self.span.get_or_insert(self.next..offset).end = offset;
+        }
+        self.next = self.next.max(offset + 1);
+    }
 }
 
 impl PartitionPlan {
@@ -112,10 +133,15 @@ impl ErasePlan {
             forms: vec![KeyForm { bytes: Bytes::copy_from_slice(key), headers: Vec::new() }],
             unwritable: ends.offline.iter().map(offline).collect(),
             undecodable: Vec::new(),
+            unread: Vec::new(),
+            trimmed: starts.found.iter().filter(|(_, start)| start.offset > 0).map(|(index, _)| *index).collect(),
         };
         for (index, end) in &ends.found {
             let start = starts.found.get(index).map_or(0, |start| start.offset);
-            Box::pin(plan.read_leader(client, *index, start..end.offset, &mut select)).await?;
+            let removed = Box::pin(plan.read_leader(client, *index, start..end.offset, &mut select)).await?;
+            if let Some(removed) = removed {
+                Box::pin(plan.read_followers(client, *index, removed, &mut select)).await?;
+            }
         }
 
         let search = replicas::search(client, &plan.topic, &plan.keys()).await?;
@@ -142,24 +168,32 @@ impl ErasePlan {
     }
 
     /// Aborted records and those of open transactions count as values, because `read_uncommitted` consumers get them.
+    /// Returns the range that spans the offsets which compaction has removed from the leader, if there are any.
     async fn read_leader(
         &mut self,
         client: &Client,
         partition: i32,
         offsets: Range<i64>,
         select: &mut impl AsyncFnMut(&FetchedBatch, RecordView) -> Result<Option<Vec<RecordHeader>>, AdminError>,
-    ) -> Result<(), AdminError> {
+    ) -> Result<Option<Range<i64>>, AdminError> {
         let name = self.topic.name.clone();
+        let mut gaps = Gaps { next: offsets.start, span: None };
         let mut from_offset = offsets.start;
         while from_offset < offsets.end {
             let read = client.read_batches(&name, partition, from_offset..offsets.end, READ_BYTES).await;
             let read = read.tried(|| format!("searching topic '{name}' for the key"))?;
+            let mut markers = read.markers.into_iter().peekable();
             for batch in read.batches {
                 let (batch, transaction) = (batch.batch, batch.transaction);
                 let fetched = FetchedBatch { topic: name.clone(), partition, from_offset, batch, transaction };
                 for record in records(&fetched)? {
                     let record = record?;
                     let (offset, has_value) = (fetched.batch.offset_of(&record).get(), record.value.is_some());
+                    while let Some(marker) = markers.next_if(|marker| *marker < offset) {
+                        gaps.pass(marker);
+                    }
+                    gaps.pass(offset);
+
                     let Some(key) = record.key.clone() else { continue };
                     if offset < from_offset {
                         continue;
@@ -176,9 +210,65 @@ impl ErasePlan {
                     }
                 }
             }
+            for marker in markers {
+                gaps.pass(marker);
+            }
             from_offset = read.next_offset;
         }
+        gaps.pass(offsets.end);
+        Ok(gaps.span)
+    }
+
+    /// Learns the forms of the key that only followers have: each replica compacts on its own, so the leader may have removed a
+    /// value and its tombstone before a follower has removed either. The search counts the values afterwards.
+    async fn read_followers(
+        &mut self,
+        client: &Client,
+        partition: i32,
+        offsets: Range<i64>,
+        select: &mut impl AsyncFnMut(&FetchedBatch, RecordView) -> Result<Option<Vec<RecordHeader>>, AdminError>,
+    ) -> Result<(), AdminError> {
+        let name = self.topic.name.clone();
+        let Some(state) = self.topic.partitions.iter().find(|state| state.index == partition) else { return Ok(()) };
+        let followers: Vec<i32> = state.replicas.iter().filter(|broker| **broker != state.leader).copied().collect();
+
+        for broker in followers {
+            let mut from_offset = offsets.start;
+            while from_offset < offsets.end {
+                let read = client.read_replica(broker, (&name, partition), from_offset..offsets.end, READ_BYTES).await;
+                let read = match read {
+                    Ok(read) => read,
+                    Err(error) => {
+                        let reason = format!("its keys could not be read ({})", short_reason(&error));
+                        self.unread.push(Blocker { partition, broker: Some(broker), reason });
+                        break;
+                    }
+                };
+                for batch in read.batches {
+                    let (batch, transaction) = (batch.batch, batch.transaction);
+                    let fetched = FetchedBatch { topic: name.clone(), partition, from_offset, batch, transaction };
+                    for record in records(&fetched)? {
+                        let record = record?;
+                        let is_wanted = record.value.is_some() && fetched.batch.offset_of(&record).get() >= from_offset;
+                        let Some(key) = record.key.clone().filter(|_| is_wanted) else { continue };
+                        if let Some(headers) = select(&fetched, record).await? {
+                            self.position_of(&key, headers);
+                        }
+                    }
+                }
+                from_offset = read.next_offset;
+            }
+        }
         Ok(())
+    }
+
+    /// Adds the followers that could not be read, unless `blockers` has a reason for them already.
+    pub(super) fn add_unread(unread: &[Blocker], blockers: &mut Vec<Blocker>) {
+        for follower in unread {
+            if !blockers.iter().any(|known| (known.partition, known.broker) == (follower.partition, follower.broker)) {
+                blockers.push(follower.clone());
+            }
+        }
     }
 
     fn position_of(&mut self, key: &Bytes, headers: Vec<RecordHeader>) -> usize {
@@ -211,6 +301,7 @@ impl ErasePlan {
             self.unwritable.extend(live.map(|(index, _)| Blocker::of_partition(*index, READ_ONLY)));
         }
         self.expected_blockers.extend(self.unwritable.iter().cloned());
+        ErasePlan::add_unread(&self.unread, &mut self.expected_blockers);
     }
 
     /// For the preview only: the brokers decide.
@@ -240,5 +331,24 @@ impl ErasePlan {
             }
             self.expected_blockers.extend(reasons.into_iter().map(|reason| Blocker::of_partition(*index, reason)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Gaps;
+
+    #[test]
+    fn followers_are_read_from_the_first_to_the_last_offset_that_the_leader_lacks() {
+        let span = |offsets: &[i64]| {
+            let mut gaps = Gaps { next: 2, span: None };
+            for offset in offsets {
+                gaps.pass(*offset);
+            }
+            gaps.span
+        };
+        assert_eq!(span(&[1, 2, 3, 4]), None);
+        assert_eq!(span(&[2, 4, 5, 8, 9]), Some(3..8));
+        assert_eq!(span(&[6]), Some(2..6), "the leader has removed everything");
     }
 }

@@ -77,6 +77,7 @@ pub async fn erase(client: &Client, plan: &ErasePlan) -> Result<Erasure, AdminEr
         }
     }
 
+    ErasePlan::add_unread(&plan.unread, &mut erasure.blockers);
     erasure.blockers.extend(plan.undecodable.iter().cloned());
     if erasure.blockers.is_empty() {
         erasure.copies = copies::list(plan, search.backup_retention_ms, wall_millis());

@@ -176,3 +176,48 @@ fn the_archive_blocks_the_erasure_until_it_has_the_tombstone() {
         assert_eq!(places, ["tombstone", "journal", "backup", "archive", "dead-letters", "mirrors", "set-aside"]);
     });
 }
+
+#[test]
+fn a_form_of_the_key_that_only_a_follower_has_is_found() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller("").await;
+        cluster.create_topic(TOPIC, &[ALL], "cleanup.policy=compact delete.retention.ms=0").await;
+        for value in [Some("eve 1"), None] {
+            cluster.produce_batch(TOPIC, 0, &record(Some("v1:eve"), value)).await;
+        }
+        eventually("broker 3 has the value", async || values(&cluster, 3, 0) == ["eve 1"]).await;
+        cluster.stop(&[3]).await;
+
+        // Each erasure of another key compacts the leader once.
+        eventually("the leader has removed the value and its tombstone", async || {
+            write_people(&cluster, 0).await;
+            Box::pin(erase_key(&cluster)).await;
+            cluster.stored(1, &format!("{TOPIC}-0")).into_keys().all(|offset| offset > 1)
+        })
+        .await;
+        cluster.change_settings("log.cleaner.threads=0");
+        cluster.start(&[3]).await;
+        cluster.wait_for_partition(TOPIC, 0, |partition| partition.isr.len() == 3).await;
+
+        let select = async |_: &FetchedBatch, found: RecordView| -> Result<Option<Vec<RecordHeader>>, AdminError> {
+            Ok(found.key.is_some_and(|key| key.ends_with(b"eve")).then(Vec::new))
+        };
+        let client = cluster.new_client();
+        let plan = Box::pin(ErasePlan::of(&client, TOPIC, b"eve", select)).await.expect("the topic is compacted");
+        assert_eq!(plan.values(), 1, "{:?}", plan.expected_blockers);
+    });
+}
+
+#[test]
+fn values_below_the_log_start_are_listed_as_remaining_copies() {
+    on_virtual_host(async || {
+        let cluster = one_node("").await;
+        cluster.create_topic(TOPIC, &[&[1]], "cleanup.policy=compact,delete").await;
+        write_people(&cluster, 0).await;
+        cluster.produce_batch(TOPIC, 0, &record(Some("bob"), Some("bob 2"))).await;
+        cluster.client.delete_records(TOPIC, 0, 3).await.expect("the policy allows it");
+
+        let copies = erase_key(&cluster).await.copies;
+        assert!(copies.iter().any(|copy| copy.place == "log-start" && copy.text.contains("partition 0")), "{copies:?}");
+    });
+}
