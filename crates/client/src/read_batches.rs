@@ -17,6 +17,8 @@ use crate::error::ClientError;
 
 /// Longest total pause for a quota in one Fetch.
 const THROTTLE_MAX: Duration = Duration::from_secs(30);
+/// A follower serves this replica id without a replica selector.
+const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// Why `read_committed` consumers do not get a transactional batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,7 +85,7 @@ impl Client {
             .await
     }
 
-    /// Reads the first batches of a range from one replica, which may be a follower (KIP-392).
+    /// Reads the first batches of a range from one replica, which may be a follower.
     ///
     /// # Errors
     /// Kafka's error for the partition, a corrupt batch, or when the broker does not respond. Nothing is retried.
@@ -94,7 +96,10 @@ impl Client {
         offsets: Range<i64>,
         bytes_max: usize,
     ) -> Result<PartitionRead, ClientError> {
-        let request = fetch_request(topic, partition, offsets.start, bytes_max);
+        let request = FetchRequest {
+            replica_id: DEBUGGING_REPLICA_ID,
+            ..fetch_request(topic, partition, offsets.start, bytes_max)
+        };
         let what = format!("partition {topic}-{partition}");
         self.read_at(broker, (topic, partition), &request, &offsets, &what).await
     }
