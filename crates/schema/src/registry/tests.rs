@@ -143,7 +143,7 @@ fn settings_and_metadata_count_as_memory() {
     let mut book = Book::default();
     let metadata = Some(json!({"properties": {"owner": "x".repeat(100_000)}}));
     let schema = NewSchema { metadata, ..json_schema(&json!({"type": "null"})) };
-    book.ask(Request::Register { subject: subject("known"), schema, normalize: false }).unwrap();
+    book.ask(Request::Register { subject: subject("known"), schema, normalize: false, force: false }).unwrap();
     assert!(book.registry.memory_bytes() > 100_000);
 
     let config = |name: &str| {
