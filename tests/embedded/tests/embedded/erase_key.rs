@@ -204,7 +204,8 @@ fn a_form_of_the_key_that_only_a_follower_has_is_found() {
         };
         let client = cluster.new_client();
         let plan = Box::pin(ErasePlan::of(&client, TOPIC, b"eve", select)).await.expect("the topic is compacted");
-        assert_eq!(plan.values(), 1, "{:?}", plan.expected_blockers);
+        assert!(values(&cluster, 3, 0).contains(&"eve 1".to_owned()), "broker 3 still has the value");
+        assert_eq!(plan.values(), 1, "{plan:?}");
     });
 }
 
