@@ -112,6 +112,11 @@ impl Validator {
         }
     }
 
+    /// Whether its payloads are Protobuf messages.
+    pub fn is_protobuf(&self) -> bool {
+        matches!(self.compiled, Compiled::Protobuf(_))
+    }
+
     /// Whether the schema has this field.
     pub fn declares(&self, field: &KeyField) -> bool {
         field.is_declared(&self.outline)

@@ -77,6 +77,10 @@ impl Decoded<'_> {
         self.validator.as_ref()?.json_with_decimals(&self.payload)
     }
 
+    pub(super) fn is_protobuf(&self) -> bool {
+        self.validator.as_ref().is_some_and(|validator| validator.is_protobuf())
+    }
+
     /// A search looks at every form, so that a download has the same records as its page.
     pub(super) fn has_form(&self, is_match: impl Fn(&str) -> bool) -> bool {
         match &self.validator {

@@ -44,6 +44,7 @@ pub(super) struct Json {
     pub(super) with_decimals: Option<String>,
     /// If `text` had to be parsed.
     pub(super) value: Option<Value>,
+    pub(super) is_protobuf: bool,
 }
 
 pub(super) struct Decoder<'a> {
@@ -71,7 +72,7 @@ impl<'a> Decoder<'a> {
         if payload.starts_with(b"{")
             && let Some(value) = parse_json(payload)
         {
-            return Ok(Decoded::Json(Json { text: bytes.slice_ref(payload), with_decimals: None, value: Some(value) }));
+            return Ok(Decoded::Json(Json { text: bytes.slice_ref(payload), value: Some(value), ..Json::default() }));
         }
 
         let validator = match self.validator(id).await? {
@@ -84,7 +85,12 @@ impl<'a> Decoder<'a> {
             Purpose::Printing { shows_decimals } => (validator.json_with_types(&payload, shows_decimals), None),
         };
         Ok(match text {
-            Ok(text) => Decoded::Json(Json { text: text.into(), with_decimals, value: None }),
+            Ok(text) => Decoded::Json(Json {
+                text: text.into(),
+                with_decimals,
+                value: None,
+                is_protobuf: validator.is_protobuf(),
+            }),
             Err(violation) => Decoded::Failed(format!("it does not match schema {id}: {}", violation.message)),
         })
     }

@@ -195,7 +195,7 @@ impl<'a> Filter<'a> {
             return None;
         };
 
-        let mut fields = RecordJson::new(value, json.with_decimals.as_deref());
+        let mut fields = RecordJson::new(value, json.with_decimals.as_deref()).with_wrappers(json.is_protobuf);
         if !self.criteria.check_fields(&fields) {
             return None;
         }

@@ -93,7 +93,7 @@ impl Comparison {
         let Some((operator, operand)) = &self.test else { return !fields.is_empty() };
 
         fields.iter().any(|field| {
-            let field = if matches!(operand.json, Some(Value::Object(_))) { field } else { unwrapped(field) };
+            let field = if matches!(operand.json, Some(Value::Object(_))) { field } else { value.unwrapped(field) };
             let order = match json.literal(field) {
                 Some(literal) if is_numeric => compare_exactly(literal, &operand.text),
                 _ => operand.compare(*operator, field),
@@ -177,18 +177,6 @@ impl Operand {
             (Value::String(field), None) => Some(field.cmp(&self.text)),
             _ => None,
         }
-    }
-}
-
-/// The value in one of Protobuf's wrappers, such as `StringValue`, which decode as objects of one field. Any other field as it is.
-pub(super) fn unwrapped(field: &Value) -> &Value {
-    match field.as_object().filter(|members| members.len() == 1).and_then(|members| members.iter().next()) {
-        Some((name, value @ (Value::String(_) | Value::Number(_) | Value::Bool(_))))
-            if matches!(name.as_str(), "value" | "string_value" | "number_value" | "bool_value") =>
-        {
-            value
-        }
-        _ => field,
     }
 }
 

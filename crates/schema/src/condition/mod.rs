@@ -17,7 +17,7 @@ mod tests;
 
 use std::str::FromStr;
 
-use comparison::{Comparison, unwrapped};
+use comparison::Comparison;
 pub use path::FieldPath;
 pub use record_json::RecordJson;
 
@@ -70,8 +70,9 @@ impl Where {
     /// Whether a value matches.
     #[must_use]
     pub fn finds(&self, value: &RecordJson) -> bool {
-        let is_verbatim =
-            |(path, text): &(FieldPath, String)| value.select(path, false).iter().any(|field| unwrapped(field) == text);
+        let is_verbatim = |(path, text): &(FieldPath, String)| {
+            value.select(path, false).iter().any(|field| value.unwrapped(field) == text)
+        };
         self.alternatives.iter().any(|all| all.iter().all(|comparison| comparison.holds(value)))
             || self.verbatim.as_ref().is_some_and(is_verbatim)
     }

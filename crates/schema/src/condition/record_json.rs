@@ -11,6 +11,7 @@ use crate::surrogates::replace_lone;
 pub struct RecordJson {
     plain: ExactJson,
     with_decimals: Option<ExactJson>,
+    is_protobuf: bool,
 }
 
 impl RecordJson {
@@ -20,7 +21,14 @@ impl RecordJson {
         RecordJson {
             plain: ExactJson::rounded(value),
             with_decimals: with_decimals.and_then(|text| ExactJson::parse(text).ok()),
+            is_protobuf: false,
         }
+    }
+
+    /// Says whether the value is a decoded Protobuf message. Only there do filters see through wrappers.
+    #[must_use]
+    pub fn with_wrappers(self, is_protobuf: bool) -> RecordJson {
+        RecordJson { is_protobuf, ..self }
     }
 
     /// The fields at a path: strings as they are, anything else as JSON.
@@ -62,6 +70,19 @@ impl RecordJson {
         match &self.with_decimals {
             Some(json) => path.select_exactly(root, self.plain.root(), json),
             None => path.select(root),
+        }
+    }
+
+    /// The value in one of Protobuf's wrappers, such as `StringValue`, which decode as objects of one field. Any other field as it is.
+    pub(super) fn unwrapped<'a>(&self, field: &'a Value) -> &'a Value {
+        let wrapper = field.as_object().filter(|members| self.is_protobuf && members.len() == 1);
+        match wrapper.and_then(|members| members.iter().next()) {
+            Some((name, value @ (Value::String(_) | Value::Number(_) | Value::Bool(_))))
+                if matches!(name.as_str(), "value" | "string_value" | "number_value" | "bool_value") =>
+            {
+                value
+            }
+            _ => field,
         }
     }
 

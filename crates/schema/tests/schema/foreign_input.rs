@@ -112,7 +112,7 @@ fn a_whole_number_is_an_avro_integer_only_where_nothing_else_takes_it() {
 #[test]
 fn filters_see_through_wrappers() {
     let json = round_trip(&validator(SchemaType::Protobuf, EVENT), r#"{"note":"x","count":5,"labels":{"a":"'b'"}}"#);
-    let value = RecordJson::new(serde_json::from_str(&json).unwrap(), None);
+    let value = RecordJson::new(serde_json::from_str(&json).unwrap(), None).with_wrappers(true);
     for (filter, is_match) in [
         ("note=x", true),
         ("note=y", false),
@@ -122,6 +122,14 @@ fn filters_see_through_wrappers() {
         ("note.value=x", true),
         (r#"note={"value":"x"}"#, true),
     ] {
+        assert_eq!(filter.parse::<Where>().unwrap().finds(&value), is_match, "{filter}");
+    }
+}
+
+#[test]
+fn an_object_of_one_field_is_no_wrapper_outside_protobuf() {
+    let value = RecordJson::new(serde_json::json!({"note": {"value": "x"}}), None);
+    for (filter, is_match) in [("note=x", false), ("note!=x", true), ("note.value=x", true)] {
         assert_eq!(filter.parse::<Where>().unwrap().finds(&value), is_match, "{filter}");
     }
 }

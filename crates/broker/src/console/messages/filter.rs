@@ -202,23 +202,24 @@ fn json_of(
         check_size(bytes, steps(bytes)).map(|()| parse_json(text))
     };
 
-    let forms = |decoded: Decoded<'_>| Ok((decoded.fields()?, decoded.fields_with_decimals()));
-    let (value, with_decimals) = match decoder.value(record).and_then(|decoded| decoded.map(forms).transpose()) {
-        Ok(Some((json, with_decimals))) => (parse(json.as_bytes())?, with_decimals),
-        Ok(None) => (parse(stored)?, None),
-        Err(reason) => {
-            // Framed JSON needs no schema.
-            let object = parse(stream_schema::unframe(stored, None).1)?.filter(Value::is_object);
-            (Some(object.ok_or(reason)?), None)
-        }
-    };
+    let forms = |decoded: Decoded<'_>| Ok((decoded.fields()?, decoded.fields_with_decimals(), decoded.is_protobuf()));
+    let (value, with_decimals, is_protobuf) =
+        match decoder.value(record).and_then(|decoded| decoded.map(forms).transpose()) {
+            Ok(Some((json, with_decimals, is_protobuf))) => (parse(json.as_bytes())?, with_decimals, is_protobuf),
+            Ok(None) => (parse(stored)?, None, false),
+            Err(reason) => {
+                // Framed JSON needs no schema.
+                let object = parse(stream_schema::unframe(stored, None).1)?.filter(Value::is_object);
+                (Some(object.ok_or(reason)?), None, false)
+            }
+        };
 
     // A large scale makes this form much longer than the other.
     if let Some(text) = &with_decimals {
         bytes = bytes.max(text.len());
         check_size(bytes, steps(bytes))?;
     }
-    Ok(value.map(|value| (RecordJson::new(value, with_decimals.as_deref()), bytes)))
+    Ok(value.map(|value| (RecordJson::new(value, with_decimals.as_deref()).with_wrappers(is_protobuf), bytes)))
 }
 
 fn check_size(bytes: usize, steps: Option<usize>) -> Result<(), String> {
