@@ -3,8 +3,10 @@
 //! Java's parser lets a name precede its definition, and lets several files define one type alike. `parse.rs` sees neither. Moving the
 //! definitions of the references into the schema is the same job, and gives the resolved schema.
 
+use std::cell::OnceCell;
 use std::collections::{HashMap, HashSet};
 
+use serde_json::Value;
 use stream_types::limits::SCHEMA_DEPTH_MAX;
 
 use super::identity::{Detail, essence};
@@ -15,22 +17,41 @@ use crate::error::SchemaError;
 /// The named types of some documents. A malformed part is left as it is, for the parser to report.
 #[derive(Default)]
 pub(super) struct Definitions<'a> {
-    /// The first definition of each full name, with the namespace around it.
-    first: HashMap<String, (&'a Document, String)>,
+    /// By full name.
+    first: HashMap<String, First<'a>>,
     /// The names whose definitions have been placed.
     placed: HashSet<String>,
+    /// Documents that were added.
+    documents: usize,
+    /// The number of the document whose text is being placed.
+    source: usize,
+}
+
+/// The first definition of a name.
+struct First<'a> {
+    definition: &'a Document,
+    /// The namespace around it.
+    around: String,
+    /// The number of its document.
+    source: usize,
+    /// Kept, because any number of short definitions may be compared with a long one.
+    essence: OnceCell<Value>,
 }
 
 impl<'a> Definitions<'a> {
     /// Makes the types of a document available.
     pub(super) fn add(&mut self, document: &'a Document) {
+        self.documents += 1;
+        let source = self.documents;
         each_definition(document, "", &mut |full, definition, namespace| {
-            self.first.entry(full).or_insert_with(|| (definition, namespace.to_owned()));
+            let first = || First { definition, around: namespace.to_owned(), source, essence: OnceCell::new() };
+            self.first.entry(full).or_insert_with(first);
         });
     }
 
-    /// The document with the definition of every type that it uses and no earlier call has placed.
+    /// The document that was added last, with the definition of every type that it uses and no earlier call has placed.
     pub(super) fn arrange(&mut self, document: &Document) -> Result<Document, SchemaError> {
+        self.source = self.documents;
         self.place(document, "", 0)
     }
 
@@ -40,9 +61,13 @@ impl<'a> Definitions<'a> {
             return Err(SchemaError::Depth);
         }
 
-        if let Some((definition, around)) = self.unplaced(document, namespace) {
+        if let Some(first) = self.unplaced(document, namespace) {
+            let (definition, around, source) = (first.definition, first.around.clone(), first.source);
             let inner = defined(definition, &around, "")?.1;
+            let outer_source = std::mem::replace(&mut self.source, source);
             let mut placed = self.place(definition, &around, depth)?;
+            self.source = outer_source;
+
             if let Document::Map(entries) = &mut placed {
                 entries.retain(|(key, _)| key != "namespace");
                 entries.push(("namespace".to_owned(), Document::Text(inner)));
@@ -81,21 +106,27 @@ impl<'a> Definitions<'a> {
     }
 
     /// The definition that a name stands for, if this is its first use.
-    fn unplaced(&self, document: &Document, namespace: &str) -> Option<(&'a Document, String)> {
+    fn unplaced(&self, document: &Document, namespace: &str) -> Option<&First<'a>> {
         let name = used_name(document)?;
         let meanings = [qualified(name, namespace), name.to_owned()];
+
+        // A type of this namespace from an earlier document hides one without a namespace, even before it is placed.
+        let hides = self.first.get(&meanings[0]).is_some_and(|first| first.source < self.source);
+        let meanings = if hides { &meanings[..1] } else { &meanings[..] };
+
         if meanings.iter().any(|full| self.placed.contains(full)) {
             return None;
         }
-        meanings.iter().find_map(|full| self.first.get(full)).cloned()
+        meanings.iter().find_map(|full| self.first.get(full))
     }
 
     /// Whether a definition, and each one inside it, says what the first of its name says.
     fn repeats(&self, document: &Document, namespace: &str) -> bool {
         let mut is_alike = true;
         each_definition(document, namespace, &mut |full, definition, namespace| {
-            is_alike &= self.first.get(&full).is_some_and(|(first, around)| {
-                essence(first, around, Detail::Data) == essence(definition, namespace, Detail::Data)
+            is_alike &= self.first.get(&full).is_some_and(|first| {
+                let expected = first.essence.get_or_init(|| essence(first.definition, &first.around, Detail::Data));
+                *expected == essence(definition, namespace, Detail::Data)
             });
         });
         is_alike
@@ -161,4 +192,21 @@ fn with_member(
         copy.push((name.clone(), if name == key { change(value)? } else { value.clone() }));
     }
     Ok(Document::Map(copy))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Dependency;
+    use crate::avro::AvroSchema;
+
+    #[test]
+    fn a_resolved_name_prefers_the_reference_in_its_namespace() {
+        let text = r#"{"type": "fixed", "name": "shop.Id", "size": 4}"#.to_owned();
+        let dependencies = [Dependency { name: "shop.Id".to_owned(), text }];
+        let schema = r#"[{"type": "fixed", "name": "Id", "size": 8},
+            {"type": "record", "name": "shop.Order", "fields": [{"name": "id", "type": "Id"}]}]"#;
+
+        let resolved = AvroSchema::resolved(schema, &dependencies).expect("a schema").canonical();
+        assert!(resolved.contains(r#""size":4"#), "{resolved}");
+    }
 }
