@@ -91,14 +91,17 @@ def test_a_cut_range_is_partial_until_the_archive_is_read(site, topic_name):
     assert [(found["path"], found["sum"]) for found in whole["total"]["sums"]] == [("data.cost_usd", "100.82"), ("data.tokens", "30")]
 
 
-def test_an_idle_topic_is_partial_only_beyond_its_retention(site, topic_name):
-    topic = site.node.create_topic(topic_name(), config={"retention.ms": str(DAY_MS)})
+@pytest.mark.parametrize("keeps_a_record", [False, True])
+def test_a_purged_range_is_partial_although_retention_covers_it(site, topic_name, keeps_a_record):
+    topic = site.node.create_topic(topic_name(), config={"retention.ms": str(400 * DAY_MS)})
     send(site.node, topic, ["gone"])
     site.node.command("topics", "purge", topic, "--yes")
+    if keeps_a_record:
+        send(site.node, topic, ["kept"])
 
-    [note] = site.stats(topic, "--at", "1h")["notes"]
-    assert "only a purge" in note
-    assert site.stats(topic, "--at", "48h", status=PARTIAL)["status"] == "partial"
+    cut = site.stats(topic, "--at", "1h", status=PARTIAL)
+    assert (cut["status"], cut["total"]["records"]) == ("partial", int(keeps_a_record))
+    assert cut["gaps"] == [{"partition": 0, "first_offset": 0, "last_offset": 0}]
 
 
 def test_archived_records_are_printed_as_the_log_had_them(site, topic_name):

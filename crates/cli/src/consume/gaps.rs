@@ -28,9 +28,6 @@ pub(crate) struct Gaps {
     /// Single offsets after an object of the archive. A transactional topic has a marker after nearly every object, so
     /// these get only a note.
     pub(crate) single_offsets: u64,
-    /// Partitions without a record from before the range, which their present retention cannot have cut. Every idle
-    /// partition becomes one, so these get only a note.
-    pub(crate) idle_partitions: usize,
 }
 
 impl Gaps {
@@ -68,18 +65,19 @@ impl Gaps {
             }
         }
 
-        let beginning_later = begins_later.len();
-        if let Some(since) = times.since {
-            let retaining = topics_that_retain(client, &(&begins_later | &late), since).await;
-            begins_later.retain(|(topic, _)| !retaining.contains(topic));
+        // Lateness is only a guess, so it is dropped where expiry cannot have cut the range. Retention says nothing for a
+        // log without an older record, because a purge can take any.
+        if let Some(since) = times.since
+            && !late.is_empty()
+        {
+            let retaining = topics_that_retain(client, &late, since).await;
             late.retain(|(topic, _)| !retaining.contains(topic));
         }
-        let idle_partitions = beginning_later - begins_later.len();
 
         begins_later.append(&mut late);
         log_starts.retain(|name, log_start| begins_later.contains(name) || *log_start >= selection.end_offset());
         let missing = log_starts.into_iter().map(|(partition, log_start)| Gap { partition, offsets: 0..log_start });
-        Ok(Gaps { missing: missing.collect(), single_offsets: 0, idle_partitions })
+        Ok(Gaps { missing: missing.collect(), single_offsets: 0 })
     }
 
     /// Sentences without a final period.
@@ -105,14 +103,6 @@ impl Gaps {
                 "single offsets without a record after an object of the archive: {}; a transaction marker or a dead \
                  letter leaves one, and so does a deleted object of one record, which 'archive verify' finds",
                 self.single_offsets
-            ));
-        }
-
-        if self.idle_partitions > 0 {
-            notes.push(format!(
-                "partitions with no record left from before --at: {}; retention.ms covers the range, so only a purge \
-                 or an earlier, shorter retention can have cut it",
-                self.idle_partitions
             ));
         }
         notes
@@ -188,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_expiry_by_time_shows_that_a_range_is_whole() {
+    fn only_expiry_by_time_excuses_a_late_first_record() {
         for (policy, bytes, retention_ms, expected) in [
             ("delete", "-1", "1000", true),
             ("compact,delete", "-1", "2000", true),

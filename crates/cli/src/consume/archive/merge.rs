@@ -65,7 +65,7 @@ impl<'a> Merge<'a> {
     }
 
     pub(super) fn move_gaps_to(&mut self, all: &mut Gaps) {
-        let Gaps { missing, single_offsets, .. } = std::mem::take(&mut self.gaps);
+        let Gaps { missing, single_offsets } = std::mem::take(&mut self.gaps);
         all.missing.extend(missing);
         all.single_offsets += single_offsets;
     }
