@@ -48,8 +48,8 @@ impl Unreplayed {
 
         let note = (count > 0).then(|| {
             format!(
-                "{} of this range, acknowledged and not replayed, so not included; see hanzo-stream dead-letters list \
-                 --topic={}",
+                "{} of this range, acknowledged and not replayed, so not included; see hanzo-stream dead-letters \
+                 replay --dry-run --topic={}",
                 letters(count),
                 quoted(source.topic)
             )
