@@ -65,6 +65,23 @@ def test_a_key_with_a_schema_is_erased_in_each_of_its_stored_forms(shared_one_no
     assert values(node, topic) == ["other"]
 
 
+def test_the_key_as_a_json_string_is_reported_and_not_erased_unasked(shared_one_node):
+    node = shared_one_node
+    topic = node.create_topic("quoted", config=COMPACT)
+    append(node, topic, 0, Batch([b"plain", b"json"], keys=[b"42", b'"42"']))
+
+    for option in ("--dry-run", "--yes"):
+        done = node.run("topics", "erase", topic, "--key", "42", option)
+        assert done.returncode == 0, done.stderr
+        assert f"hanzo-stream topics erase {topic} --key '\"42\"'" in done.stderr
+    assert "keeps its values in partition 0" in done.stdout
+    assert values(node, topic) == ["json"]
+    assert erase(node, topic, "42", "--dry-run")["quoted_key_partitions"] == [0]
+
+    assert erase(node, topic, '"42"', "--yes")["erased"]
+    assert erase(node, topic, "42", "--dry-run")["quoted_key_partitions"] == []
+
+
 def test_a_key_that_cannot_be_decoded_keeps_the_erasure_from_being_confirmed(shared_one_node):
     node = shared_one_node
     topic = node.create_topic("strangers", config=COMPACT)
