@@ -93,6 +93,7 @@ def test_a_task_at_its_limit_stays_and_is_reported_until_it_succeeds(deployment,
     described = deployment.command("queues", "describe", queue.topic)
     assert warning in described
     assert "and then one every" in described
+    assert "a rejected task is dropped; other failures are retried" in described
 
     # A crash ends the backoff, and keeps the task and its count.
     deployment.kill()

@@ -50,9 +50,13 @@ fn text(queue: &QueueDescription) -> String {
     let oldest = queue.oldest_seconds.map(|age| format!(", oldest {}", duration(age))).unwrap_or_default();
     let backlog = queue.backlog.map_or("unknown".to_owned(), |count| count.to_string());
     let workers: Vec<&str> = queue.members.iter().chain(http_workers).map(String::as_str).collect();
+    let keeps_retrying = queue.retries.iter().any(|retries| retries.later_backoff_ms.is_some());
     let dead_letters = match (queue.settings.get(DEAD_LETTER_TOPIC_KEY), queue.dead_letters) {
         (Some(name), Some(count)) => format!("{count} in topic {name}"),
         (Some(name), None) => format!("in topic {name}, which cannot be read"),
+        (None, _) if keeps_retrying => {
+            "no topic is set, so a rejected task is dropped; other failures are retried".to_owned()
+        }
         (None, _) => "no topic is set, so a task that is given up is dropped".to_owned(),
     };
     let retention = match queue.is_held {

@@ -97,7 +97,8 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
         return print(&format!("{name} could be altered{}\n{DRY_RUN}", growth.unwrap_or_default()));
     }
     let partitions = arguments.partitions.map(|count| format!("{count} partitions"));
-    let configs = (!changes.is_empty()).then(|| format!("{} configurations changed", changes.len()));
+    let plural = if changes.len() == 1 { "" } else { "s" };
+    let configs = (!changes.is_empty()).then(|| format!("{} configuration{plural} changed", changes.len()));
     let done: Vec<String> = configs.into_iter().chain(partitions).collect();
     print(&format!("{name} altered: {}\n", done.join(", ")))
 }
