@@ -87,7 +87,7 @@ def test_a_task_at_its_limit_stays_and_is_reported_until_it_succeeds(deployment,
     assert queue.offsets() == {0: (0, 1)}
 
     (warning,) = wait_for(lambda: warnings(deployment, queue), SECONDS, "the status has a warning")
-    assert f"1 records of {queue.topic}-0" in warning
+    assert f"1 record of {queue.topic}-0" in warning
     assert samples(deployment.scrape(), "hanzo_share_exhausted_records", group=queue.name) == [1]
     assert samples(deployment.scrape(), "hanzo_share_dropped_records_total", group=queue.name) == [0]
     described = deployment.command("queues", "describe", queue.topic)

@@ -158,8 +158,9 @@ impl Queues {
             problem(ProblemKind::QueueAtLimit, message)
         });
         let retries = exhausted(queue).map(|Exhausted { first, count }| {
+            let plural = if count == 1 { "" } else { "s" };
             let message = format!(
-                "keeps retrying {count} records of {partition} that have reached share.delivery.count.limit, the first at offset \
+                "keeps retrying {count} record{plural} of {partition} at share.delivery.count.limit, the first at offset \
                  {first}; fix what fails them, or give the group a dead-letter topic with 'queues create'"
             );
             problem(ProblemKind::QueueRetriesExhausted, message)
