@@ -182,11 +182,16 @@ fn a_form_of_the_key_that_only_a_follower_has_is_found() {
     on_virtual_host(async || {
         let cluster = Cluster::with_controller("").await;
         cluster.create_topic(TOPIC, &[ALL], "cleanup.policy=compact delete.retention.ms=0").await;
+
+        // Broker 3 stays in sync without compacting. One that was away would replicate the partition again.
+        cluster.stop(&[3]).await;
+        cluster.change_settings("log.cleaner.threads=0");
+        cluster.start(&[3]).await;
+        cluster.wait_for_partition(TOPIC, 0, |partition| partition.isr.len() == 3).await;
         for value in [Some("eve 1"), None] {
             cluster.produce_batch(TOPIC, 0, &record(Some("v1:eve"), value)).await;
         }
         eventually("broker 3 has the value", async || values(&cluster, 3, 0) == ["eve 1"]).await;
-        cluster.stop(&[3]).await;
 
         // Each erasure of another key compacts the leader once.
         eventually("the leader has removed the value and its tombstone", async || {
@@ -195,9 +200,6 @@ fn a_form_of_the_key_that_only_a_follower_has_is_found() {
             cluster.stored(1, &format!("{TOPIC}-0")).into_keys().all(|offset| offset > 1)
         })
         .await;
-        cluster.change_settings("log.cleaner.threads=0");
-        cluster.start(&[3]).await;
-        cluster.wait_for_partition(TOPIC, 0, |partition| partition.isr.len() == 3).await;
 
         let select = async |_: &FetchedBatch, found: RecordView| -> Result<Option<Vec<RecordHeader>>, AdminError> {
             Ok(found.key.is_some_and(|key| key.ends_with(b"eve")).then(Vec::new))
