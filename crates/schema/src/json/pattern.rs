@@ -1,6 +1,7 @@
 //! Rewrites what only Java's regular expressions, or those of JavaScript without the flag `u`, can spell. Schemas are written for both.
 //! A pattern without such spellings stays as it is.
 
+use std::collections::HashMap;
 use std::fmt::Write;
 
 use serde_json::Value;
@@ -28,11 +29,15 @@ pub(super) fn change_patterns(schema: &mut Value, change: impl Fn(&str) -> Strin
         }
 
         let Some(Value::Object(rules)) = keywords.get_mut("patternProperties") else { return };
+        let mut spellings: HashMap<String, usize> = HashMap::new();
         for (pattern, rule) in std::mem::take(rules) {
-            // Two spellings of one pattern both keep their rule.
-            let mut pattern = change(&pattern);
+            // All spellings of one pattern keep their rules. A numbered group that matches nothing tells them apart.
+            let changed = change(&pattern);
+            let mut pattern = changed.clone();
             while rules.contains_key(&pattern) {
-                pattern.push_str("(?:)");
+                let count = spellings.entry(changed.clone()).or_default();
+                *count += 1;
+                pattern = format!("{changed}(?:{count}){{0}}");
             }
             rules.insert(pattern, rule);
         }
@@ -125,5 +130,23 @@ fn literal(character: char, out: &mut String) {
         let _ = write!(out, r"\x{:02X}", u32::from(character));
     } else {
         out.push(character);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Map, json};
+
+    use super::*;
+
+    #[test]
+    fn many_spellings_of_one_pattern_stay_short() {
+        let rules: Map<String, Value> = (0..1000).map(|number| (number.to_string(), json!({}))).collect();
+        let mut schema = json!({"patternProperties": rules});
+        change_patterns(&mut schema, |_| "a".to_owned());
+
+        let rules = schema["patternProperties"].as_object().expect("rules");
+        assert_eq!(rules.len(), 1000);
+        assert!(rules.keys().all(|pattern| pattern.len() < 20));
     }
 }
