@@ -3,15 +3,15 @@
 use clap::Args;
 use serde_json::{Value, json};
 use stream_admin::impact::Impact;
-use stream_client::{Client, ClientError, Election};
+use stream_client::{Client, ClientError, Election, Topic};
 use stream_types::ErrorCode;
 
 use super::log_dirs::{offline, summary};
 use crate::cluster_name::ClusterName;
-use crate::confirm::{Preview, confirm_destruction};
+use crate::confirm::{DRY_RUN, Preview, confirm_destruction};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{Rows, print_json};
+use crate::output::{Rows, print, print_json};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -42,6 +42,9 @@ pub struct ElectLeadersArguments {
     /// With --unclean: do not prompt for confirmation (needed without a terminal)
     #[arg(short, long, requires = "unclean")]
     yes: bool,
+    /// With --unclean: show the partitions that may lose records, and elect nobody
+    #[arg(long, requires = "unclean")]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -61,9 +64,12 @@ pub(crate) async fn run(arguments: ElectLeadersArguments) -> Result<(), CliError
         }
     };
 
+    if arguments.dry_run {
+        return dry_run(&client, &arguments).await;
+    }
     if arguments.unclean && !arguments.yes {
         let cluster = ClusterName::of(&arguments.connection, &client).await?;
-        confirm_destruction(&cluster, async || preview_unclean(&client, &arguments).await).await?;
+        confirm_destruction(&cluster, async || Ok(preview_unclean(&leaderless(&client, &arguments).await?))).await?;
     }
 
     let election = if arguments.unclean { Election::Unclean } else { Election::Preferred };
@@ -97,18 +103,40 @@ pub(crate) async fn run(arguments: ElectLeadersArguments) -> Result<(), CliError
     failed.tried(tried)
 }
 
-/// Names the partitions that an unclean election would change: those without a leader.
-async fn preview_unclean(client: &Client, arguments: &ElectLeadersArguments) -> Result<Preview, CliError> {
+async fn dry_run(client: &Client, arguments: &ElectLeadersArguments) -> Result<(), CliError> {
+    let topics = leaderless(client, arguments).await?;
+
+    if arguments.connection.is_json() {
+        let mut objects = Vec::new();
+        for topic in &topics {
+            for partition in &topic.partitions {
+                objects
+                    .push(json!({"topic": topic.name, "partition": partition.index, "elected": false, "error": null}));
+            }
+        }
+        return print_json(&objects.into());
+    }
+    match preview_unclean(&topics).question {
+        Some(question) => print(&format!("would {question}\n{DRY_RUN}")),
+        None => print(&format!("every partition has a leader\n{DRY_RUN}")),
+    }
+}
+
+/// The topics with only the partitions that an unclean election would change: those without a leader.
+async fn leaderless(client: &Client, arguments: &ElectLeadersArguments) -> Result<Vec<Topic>, CliError> {
     let mut topics = client.all_topics().await.tried(|| "electing leaders".to_owned())?;
     topics.retain(|topic| arguments.topic.as_ref().is_none_or(|name| topic.name == *name));
-    if !arguments.partition.is_empty() {
-        for topic in &mut topics {
-            topic.partitions.retain(|partition| arguments.partition.contains(&partition.index));
-        }
-    }
 
-    let names = offline(&topics);
+    let is_selected = |index: i32| arguments.partition.is_empty() || arguments.partition.contains(&index);
+    for topic in &mut topics {
+        topic.partitions.retain(|partition| partition.leader < 0 && is_selected(partition.index));
+    }
+    Ok(topics)
+}
+
+fn preview_unclean(topics: &[Topic]) -> Preview {
+    let names = offline(topics);
     let question = (!names.is_empty())
         .then(|| format!("elect an out-of-sync replica for {}, and lose the records that it lacks", summary(&names)));
-    Ok(Preview { lines: Vec::new(), question, impact: Impact::of(names) })
+    Preview { lines: Vec::new(), question, impact: Impact::of(names) }
 }
