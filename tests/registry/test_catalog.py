@@ -148,7 +148,7 @@ def test_a_protobuf_import_is_found_beside_its_file_or_the_catalog(node):
 
 
 def test_a_broken_schema_with_new_references_changes_nothing(node):
-    for schema, reason in (({"$ref": "usage.json", "type": "objekt"}, "objekt"), ({"$ref": "nowhere.json"}, "nowhere.json")):
+    for schema, reason in (({"allOf": [{"$ref": "usage.json"}], "type": "objekt"}, "objekt"), ({"$ref": "nowhere.json"}, "nowhere.json")):
         node.write("schemas/event.json", schema)
         node.refuses("05-neighbour.yaml", reason)
 

@@ -167,7 +167,7 @@ def test_a_key_that_is_not_there_is_named_before_it_is_set_back(hanzo, at_termin
 
 def test_a_key_of_all_brokers_is_no_misspelt_one(hanzo):
     """Of them only the keys that are set can be asked for."""
-    hanzo("configs", "alter", "--all-brokers", "--set", "log.retention.ms=6d")
+    hanzo("configs", "alter", "--all-brokers", "--set", "log.retention.ms=6d", "--yes")
     assert hanzo("configs", "alter", "--all-brokers", "--delete", "max.connections", "--delete", "log.retention.ms").endswith("altered: 2 keys\n")
 
 

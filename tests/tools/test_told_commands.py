@@ -26,6 +26,7 @@ LEFT_OUT = {
     "hanzo-stream backup": "needs an object store: the suite store",
     "hanzo-stream archive verify": "needs an object store: store/test_archive_verify.py",
     "--archive --config": "needs an object store: store/test_month_end.py",
+    "teams/*.yaml": "needs a profile and several catalogs: test_several_clusters.py",
     "hanzo-stream store": "needs an object store: store/test_store_check.py",
     "hanzo-stream topics restore": "needs an object store: the suite store",
     "remote.storage.enable=true": "needs an object store: store/test_disk_full_remedies.py",

@@ -18,7 +18,7 @@ use crate::units::{key_and_value, setting};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream configs alter --topic orders --set retention.ms=1d \\
-      --set cleanup.policy=compact,delete
+      --set cleanup.policy=compact,delete --yes
   hanzo-stream configs alter --broker 1 --delete log.cleaner.threads
   hanzo-stream configs alter --broker-logger 1 --set root=debug
   hanzo-stream configs alter --user alice --client etl \\
