@@ -64,8 +64,12 @@ def test_the_last_copy_survives_an_unclean_election_and_a_move(cluster):
     cluster.brokers[1].stop()
     start(cluster, 2)
 
+    elect = ("cluster", "elect-leaders", "--unclean", "--topic", TOPIC)
+    wait_for(lambda: f"partition {TOPIC}-0" in cluster.run(*elect, "--dry-run", broker=2).stdout, 60, lambda: states(cluster), every=0.3)
+    assert "confirm with --yes" in cluster.refusal(*elect, broker=2)
+
     def elects() -> bool:
-        cluster.run("cluster", "elect-leaders", "--unclean", "--yes", "--topic", TOPIC, broker=2)
+        cluster.run(*elect, "--yes", broker=2)
         return (2, {2}) in states(cluster)
 
     wait_for(elects, 60, lambda: states(cluster), every=0.3)
