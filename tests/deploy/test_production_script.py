@@ -50,7 +50,8 @@ def test_the_files_of_machines_pass_the_brokers_check_also_after_a_renewal(tmp_p
         assert names(out / host / "node.pem") == {host, "kafka.example", "10.0.0.9"}
 
     assert run(DEPLOY / "production", "user", out, "billing").returncode == 0
-    assert "\nschema.registry.url=https://kafka-1:8081,https://kafka-2:8081,https://10.0.0.3:8081\n" in (out / "billing.properties").read_text()
+    registries = "https://kafka-1:8081,https://kafka-2:8081,https://10.0.0.3:8081"
+    assert f"\nschema.registry.url={registries}\n" in (out / "billing.properties").read_text()
     lines = (out / "billing.librdkafka.conf").read_text().splitlines()
     # librdkafka checks every key, and loads the CA, before it connects.
     Producer({**dict(line.split("=", 1) for line in lines if line and not line.startswith("#")), "bootstrap.servers": ""})

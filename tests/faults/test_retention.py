@@ -24,7 +24,8 @@ TOPIC = {"segment.bytes": "1048576", "retention.ms": str(DAY_MS), "message.times
 def node(tmp_path_factory):
     directory = tmp_path_factory.mktemp("retention")
     tiering = NOT_CONTINUOUS | {"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100"}
-    settings = {"log.retention.check.interval.ms": "100", "hanzo.retention.grace.ms": "0", **tiering, **Directory(directory / "store").settings()}
+    settings = {"log.retention.check.interval.ms": "100", "hanzo.retention.grace.ms": "0"}
+    settings |= {**tiering, **Directory(directory / "store").settings()}
     with deployed(OneNode(directory, settings)) as node:
         node.start()
         yield node

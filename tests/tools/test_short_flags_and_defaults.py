@@ -50,8 +50,9 @@ def test_apply_counts_what_is_undeclared_and_plan_lists_it(own_broker, tmp_path)
         hanzo(f"topics create {topic} --config segment.ms=1h")
     file = tmp_path / "topics.yaml"
     file.write_text("topics: {a: {}}")
+    plan = f"hanzo-stream plan {file} --bootstrap-server={node.bootstrap}"
     assert hanzo(f"apply {file}").splitlines() == [
-        f"not declared, and kept: 2 topics, settings of 1 topic; 'hanzo-stream plan {file} --bootstrap-server={node.bootstrap}' has the list",
+        f"not declared, and kept: 2 topics, settings of 1 topic; '{plan}' has the list",
         f"nothing to do: the cluster matches {file}",
     ]
     assert "- topic b" in hanzo(f"plan {file}")
