@@ -303,7 +303,7 @@ def _consumer_members(target: Target, number: int) -> list[Outcome]:
 
 
 def _streams_members(target: Target, number: int) -> list[Outcome]:
-    member = {"group_id": _name(number, 20_000), "member_id": "member", "member_epoch": 0, "process_id": "process", "client_tags": []}
+    member = {"group_id": _name(number, 15_000), "member_id": "member", "member_epoch": 0, "process_id": "process", "client_tags": []}
     tasks = {"active_tasks": [], "standby_tasks": [], "warmup_tasks": []}
     topology = {"epoch": 0, "subtopologies": [{"subtopology_id": "0", "source_topics": [TOPIC]}]}
     return _outcomes([target.ask("StreamsGroupHeartbeat", 1, rebalance_timeout_ms=60_000, topology=topology, **member, **tasks)])
