@@ -77,7 +77,7 @@ class Archive:
 
     def configure(self, **config: str) -> None:
         for key, value in config.items():
-            self.deployment.command("configs", "alter", "--topic", self.topic, "--set", f"{key.replace('_', '.')}={value}")
+            self.deployment.command("configs", "alter", "--topic", self.topic, "--set", f"{key.replace('_', '.')}={value}", "--yes")
 
     def log_offsets(self) -> list[int]:
         printed = self.deployment.run("consume", self.topic, "-e", "--read-committed", "--show", "offset").stdout
