@@ -238,6 +238,7 @@ impl Log {
             tail: Tail::new(config.tail_cache_bytes_max),
             arrivals: Default::default(),
             epochs: parts.epochs,
+            deleted_epochs: Epochs::default(),
             remote: RemoteTier::default(),
             continuity: Continuity::default(),
             unknown: UnknownState::default(),

@@ -66,6 +66,18 @@ impl Epochs {
         Ok(epochs)
     }
 
+    /// These epochs, preceded by `earlier` if that ends in the epoch in which these begin: only then are both of the same log.
+    pub(crate) fn after(&self, earlier: &Epochs) -> Epochs {
+        match (earlier.0.last(), self.0.split_first()) {
+            (Some(last), Some((first, later)))
+                if last.epoch == first.epoch && last.start_offset <= first.start_offset =>
+            {
+                Epochs([&earlier.0[..], later].concat())
+            }
+            _ => self.clone(),
+        }
+    }
+
     /// The file's content.
     pub(crate) fn to_text(&self) -> String {
         let mut text = format!("0\n{}\n", self.0.len());

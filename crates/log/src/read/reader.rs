@@ -90,6 +90,8 @@ pub(crate) struct View {
     pub(crate) tail: Tail,
     pub(crate) arrivals: Arrivals,
     pub(crate) epochs: Epochs,
+    /// The epochs that DeleteRecords has dropped from `epochs`, and whose records the tier may still have.
+    pub(crate) deleted_epochs: Epochs,
     pub(crate) remote: RemoteTier,
     pub(crate) continuity: Continuity,
     pub(crate) unknown: UnknownState,

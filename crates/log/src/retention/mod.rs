@@ -363,6 +363,7 @@ impl Log {
         let mut view = self.reader.view.write();
         if start > view.log_start {
             view.log_start = start;
+            view.keep_deleted_epochs(start);
             self.dirty.epochs_changed |= view.epochs.truncate_start(start);
         }
         Ok(start)

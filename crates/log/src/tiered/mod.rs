@@ -127,6 +127,17 @@ impl View {
         })
     }
 
+    /// Call it before the epochs below `start` are dropped. The followers may never learn of a DeleteRecords, and the next leader
+    /// then serves the tier's earlier records again, so an uploaded state needs their epochs.
+    pub(crate) fn keep_deleted_epochs(&mut self, start: Offset) {
+        let Some(range) = self.remote.range.flatten() else { return };
+
+        let mut epochs = self.epochs.after(&self.deleted_epochs);
+        epochs.truncate_start(range.start.min(start));
+        epochs.truncate_end(start.plus(1));
+        self.deleted_epochs = epochs;
+    }
+
     /// The epoch checkpoint may keep the older start: opening a log trims it.
     pub(crate) fn follow_remote_start(&mut self) {
         if self.remote.range.is_none() || !self.has_remote_part() {

@@ -97,7 +97,7 @@ impl LogReader {
                 if !(first..=log_end).contains(&offset) {
                     return Err(ReadError::OffsetOutOfRange { offset, log_start: first, log_end });
                 }
-                (view.segments.clone(), view.epochs.entries().to_vec())
+                (view.segments.clone(), view.epochs.after(&view.deleted_epochs).entries().to_vec())
             };
 
             let derived = self.source(now).and_then(|source| self.derive(source, offset));

@@ -449,3 +449,18 @@ fn an_offline_repair_leaves_a_loss_to_the_broker_without_such_a_snapshot() {
     let repaired = plan.run(TOPIC_ID, &(Offset(0)..Offset(1))).expect("repairs");
     assert_eq!(repaired.awaiting_tier.first(), Some(&(Offset(2)..Offset(3))));
 }
+
+/// The next leader may not know of the deletions, and a new replica takes the epochs of its tiered records from this state.
+#[test]
+fn an_uploaded_state_keeps_the_epochs_of_deleted_records_that_the_tier_has() {
+    let mut log = half_remote(&new_disk(1).1);
+    let epochs = |log: &Log| log.reader().state_at(Offset(100), WallMillis(0)).expect("has the state").epochs;
+    let before = epochs(&log);
+
+    for start in [25, 45] {
+        log.advance_log_start(Offset(start)).expect("is below the high watermark");
+
+        assert_eq!(log.reader().epochs()[0].start_offset, Offset(start));
+        assert_eq!(epochs(&log), before, "from {start}");
+    }
+}
